@@ -32,11 +32,11 @@ use stormglass_sim::time::Span;
 use crate::coordinator::rebalance::LoadCounter;
 use crate::recovery::acking;
 use crate::task::links::{Env, Links, TaskLocation, TaskResult};
-use crate::task::meter;
 use crate::task::runtime::{Role, TaskRuntime};
 use crate::task::source::Source;
 use crate::task::states::{States, foreign};
 use crate::task::timer_tokens::{TaskTimer, Token};
+use crate::task::{meter, restore};
 
 #[doc(hidden)]
 pub mod bugs;
@@ -172,6 +172,11 @@ impl Worker {
     /// Whether a task has downloaded its files and is still loading them into its state.
     pub fn is_loading_state(&self) -> bool {
         self.restoring_tasks > 0 || self.stage == DeployStage::Initializing
+    }
+
+    /// Returns the number of packets of state that unfinished restores have received.
+    pub fn received_packets(&self) -> usize {
+        self.tasks().map(TaskRuntime::received_packets).sum()
     }
 
     fn tasks(&self) -> impl Iterator<Item = &TaskRuntime> {
@@ -459,13 +464,13 @@ impl Worker {
                 self.report_load(cx);
                 self.report_restore(cx);
                 self.report_backlogs(cx);
+                self.with_tasks(cx, |tasks, env| {
+                    tasks.iter_mut().try_for_each(|task| task.runtime.reserve_memory(env))
+                });
                 cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, token.pack());
             }
             Token::EndOfInput => self.report_finished_sources(cx),
-            Token::Load(lane, millis) => {
-                cx.spend(lane, Span::millis(millis.into()));
-                cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
-            }
+            Token::Load(lane, millis) => restore::load(lane, Span::millis(millis.into()), cx),
             Token::Restored => {
                 assert!(self.restoring_tasks > 0, "each restore ends once");
                 self.restoring_tasks -= 1;
@@ -749,14 +754,15 @@ impl Worker {
     }
 
     fn report_if_deployed(&mut self, cx: &mut Cx) {
+        // With changelogs, the job runs while some tasks still restore.
+        let awaits_state = self.cluster.recovery.commit_interval().is_none();
         let is_ready = |region: &Region| {
             region.is_spared()
                 || region.links.all_open()
-                    && (self.cluster.recovery.commit_interval().is_some()
-                        || region.tasks.iter().all(|task| task.runtime.is_ready()))
+                    && (!awaits_state || region.tasks.iter().all(|task| task.runtime.is_ready()))
         };
         if matches!(self.stage, DeployStage::Initializing | DeployStage::Reported)
-            || self.restoring_tasks > 0
+            || awaits_state && self.restoring_tasks > 0
             || !self.regions.iter().all(is_ready)
         {
             return;

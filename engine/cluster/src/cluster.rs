@@ -339,6 +339,8 @@ pub struct ReplacementSettings {
     pub init_time: Span,
     /// Bytes of state that a task restores per second; `None` if restoring takes no CPU time.
     pub restore_rate: Option<u64>,
+    /// Bytes per second that a broker reads of changelogs; `None` if that takes no time.
+    pub changelog_read_rate: Option<u64>,
     /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
     /// spread them again.
     pub tasks_stay: bool,

@@ -25,14 +25,16 @@ use stormglass_cluster::model::sink_output::TransactionRecords;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
-use stormglass_cluster::probes::{Probe, Site};
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::time::Span;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::task::changelog_progress::ChangelogProgress;
 use crate::task::links::{Env, TaskResult};
 use crate::task::local_changelog::{self, LocalChangelog};
+use crate::task::restore::load_received;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
+use crate::task::states::has_declared_size;
 use crate::task::timer_tokens::TaskTimer;
 
 #[doc(hidden)]
@@ -140,18 +142,12 @@ impl ChangelogTask {
         };
         let changes =
             Snapshot { increment: Some(changes.increment.unwrap_or_default()), ..changes };
-        let key_weight = env.cluster.topology.bytes_per_key().map(|size| size.0);
-        if let Role::Bolt(bolt) = &runtime.role
-            && let Some(keyed) = &bolt.states.keyed
+        let mut key_weight = env.cluster.topology.bytes_per_key().map(|size| size.0);
+        if let Role::Bolt(bolt) = &mut runtime.role
+            && has_declared_size(runtime.id, env)
+            && let Some(keys @ 1..) = bolt.states.keyed.as_ref().map(|state| state.keys())
         {
-            let changed = changes.increment.iter().flat_map(|increment| &increment.changed);
-            let largest =
-                changed.map(|group| group.data.size() / u64::from(group.keys.max(1))).max();
-            progress.bytes_per_key = key_weight.or(largest).unwrap_or(progress.bytes_per_key);
-            if !env.reserve(Site::TaskState, runtime.id, keyed.keys() * progress.bytes_per_key) {
-                env.report_failed(runtime.id);
-                return env.cx.exit();
-            }
+            key_weight = Some(bolt.states.keyed_size().div_ceil(keys));
         }
         let has_consumed = progress.consumed != progress.committed;
         let offset = match has_consumed && env.cx.bug(bugs::POSITION_BEHIND_STATE) {
@@ -226,10 +222,18 @@ impl TaskRecovery for ChangelogTask {
     ) -> Woken {
         self.subscription = None;
         if read.chunk_size > 0 && read.state.is_none() {
+            if !runtime.is_ready() {
+                runtime.stage = RestoreStage::Receiving(runtime.received_packets() + 1);
+            }
+            load_received(runtime.id, read.chunk_size, env.cx.now(), env);
             self.send(runtime.id, ChangelogRequest::ChunkReceived, env);
             return false;
         }
         let is_starting = !runtime.is_ready();
+        if is_starting {
+            let missed = read.missed.iter().map(|update| update.changes.changed_size());
+            load_received(runtime.id, missed.sum(), env.cx.now(), env);
+        }
         if let Some(state) = &read.state {
             restore_state(read.durable, state, runtime, env);
         }
@@ -402,7 +406,6 @@ fn restore_state(durable: u64, state: &TopicState, runtime: &mut TaskRuntime, en
         unconfirmed: VecDeque::new(),
         opened_at: None,
         is_handing_over: false,
-        bytes_per_key: 0,
         local,
     });
 }

@@ -35,8 +35,6 @@ pub(crate) struct ChangelogProgress {
     pub(crate) opened_at: Option<Instant>,
     /// Whether a new assignment blocks the task.
     pub(crate) is_handing_over: bool,
-    /// Estimated memory per key, in bytes.
-    pub(crate) bytes_per_key: u64,
     /// Copy of the changelog on the local disk, if any.
     pub(crate) local: Option<LocalChangelog>,
 }

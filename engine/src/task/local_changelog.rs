@@ -125,8 +125,10 @@ impl LocalChangelog {
     ) -> Payload {
         let encoded = changes.encode();
         let changes = encoded.bytes().to_vec();
-        // Simulated size that has no real bytes.
-        let rest = encoded.size().saturating_sub(changes.len() as u64);
+        // Simulated size that has no real bytes. Changes count with their actual size.
+        let is_full_state = self.frames.offset == 0;
+        let size = if is_full_state { encoded.size() } else { 0 };
+        let rest = size.saturating_sub(changes.len() as u64);
         let transactions = self.next_transaction;
         let entry = FrameEntry { transactions, inbox_offset, changes, bytes_per_key };
         let frame = self.frames.next_frame(entry.changes.len() + 64, |out| entry.put(out));

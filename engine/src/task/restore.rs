@@ -1,4 +1,7 @@
-//! Download of files from the stores: those of the checkpoint to restore, or of a source's input.
+//! Loading of state, and download of files: those of a checkpoint, or of a source's input.
+//!
+//! All state that reaches a task passes [`load`], on the task's own thread: files, savepoints,
+//! inline snapshots and changelogs. Only a copy on the local disk is opened in place.
 //!
 //! Each file is requested from one store after another, preferred replica first, until one returns
 //! intact contents. A store without an intact copy is not asked again, and is reported to the
@@ -13,11 +16,13 @@ use stormglass_api::state_table::insert_group;
 use stormglass_api::state_table::operator::repartition;
 use stormglass_cluster::cluster::deployments::heir;
 use stormglass_cluster::connector::sink::Committable;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::store::{Get, GetDone, PacketNumber};
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
 use stormglass_cluster::model::files::{FileId, FileReadError, FileRef, Replicas};
 use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_sim::node::Lane;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::ascending;
 use stormglass_sim::time::{Instant, Span};
@@ -84,14 +89,12 @@ impl FileDownload {
 
     /// Loads these files after the last has arrived. Loading overlaps with the download.
     pub(crate) fn load(&self, files: &[Payload], env: &mut Env) {
-        let loaded_at = self.started_at + load_time(files.iter().map(Payload::size).sum(), env);
-        let remaining = loaded_at.since(env.cx.now());
-        if !remaining.is_zero() {
-            let lane = env.lane(self.task);
-            env.cx.spend(lane, remaining);
-            env.cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
-            *env.restoring_tasks += 1;
-        }
+        let bytes = files.iter().map(Payload::size).sum();
+        load_received(self.task, bytes, self.started_at, env);
+    }
+
+    pub(crate) fn received_packets(&self) -> usize {
+        self.files.iter().map(|file| file.packets.len()).sum()
     }
 
     /// Requests each incomplete file that has no request in flight.
@@ -234,9 +237,32 @@ fn load_time(bytes: u64, env: &Env) -> Span {
     rate.map_or(Span::ZERO, |rate| Span::secs(1).scale(bytes, rate.max(1)))
 }
 
-/// Lets a task download and load `bytes` of a savepoint. One handler deploys all tasks of a worker,
-/// so each loads in an event of its own, in parallel with the others.
-fn load_savepoint(task: TaskId, bytes: u64, download: Span, env: &mut Env) {
+/// Occupies a task's thread with loading state. The caller counts it in `restoring_tasks`.
+pub(crate) fn load(lane: Lane, time: Span, cx: &mut Cx) {
+    cx.spend(lane, time);
+    cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
+}
+
+/// Finishes loading the `bytes` that a task has been receiving `since` that time.
+pub(crate) fn load_received(task: TaskId, bytes: u64, since: Instant, env: &mut Env) {
+    let remaining = (since + load_time(bytes, env)).since(env.cx.now());
+    if !remaining.is_zero() {
+        *env.restoring_tasks += 1;
+        load(env.lane(task), remaining, env.cx);
+    }
+}
+
+/// Loads a snapshot that has arrived with the deployment.
+pub(crate) fn load_inline(task: TaskId, data: &Payload, env: &mut Env) -> Option<Snapshot> {
+    if load_time(data.size(), env).as_millis() > 0 {
+        load_in_parallel(task, data.size(), Span::ZERO, env);
+    }
+    Snapshot::decode(data)
+}
+
+/// Lets a task load `bytes` during a `download`. One handler deploys all tasks of a worker, so each
+/// loads in an event of its own.
+fn load_in_parallel(task: TaskId, bytes: u64, download: Span, env: &mut Env) {
     let (lane, millis) = (env.lane(task), load_time(bytes, env).as_millis());
     let load = Token::Load(lane, u32::try_from(millis).unwrap_or(u32::MAX));
     env.cx.set_timer(lane, Span::ZERO, load.pack());
@@ -263,9 +289,12 @@ pub(crate) fn rescaled_snapshot(
     let (mut source_state, mut key_groups) = (SourceState::default(), Vec::new());
     let inherits_commits = component.is_sink();
     let mut committables: Vec<Committable> = Vec::new();
-    for (old_index, part) in (0..).zip(origin.parts_of(component.id)) {
-        let part = part.inline.as_ref().and_then(Snapshot::decode);
+    // Merged increments and redistributed lists have only their encoded size.
+    let mut unencoded_bytes = 0;
+    for (old_index, handle) in (0..).zip(origin.parts_of(component.id)) {
+        let part = handle.inline.as_ref().and_then(Snapshot::decode);
         let part = part.expect("what a job starts from was checked when it was gathered");
+        unencoded_bytes += handle.state_size.saturating_sub(part.state_size());
         let mut positions = part.positions;
         positions.retain(|position| component.reader_of(position.partition()) == Some(index));
         let moved = old_index != index && !positions.is_empty();
@@ -302,6 +331,11 @@ pub(crate) fn rescaled_snapshot(
         snapshot.operator = repartition(&operators, operator_states, index, tasks);
         assert!(snapshot.operator.is_some(), "a part's checksum covers its operator state");
     }
+    if operators.len() != usize::from(tasks) {
+        for state in &operators {
+            unencoded_bytes += state.size().saturating_sub(state.bytes().len() as u64);
+        }
+    }
     if component.inputs.is_empty() {
         if origin.parts_of(component.id).is_empty() {
             let partitions = (0..cluster.partitions).map(Partition);
@@ -312,6 +346,7 @@ pub(crate) fn rescaled_snapshot(
         snapshot.operator = source_state.encode(component, &cluster.recovery);
     }
     (snapshot.positions, snapshot.groups) = (ascending(snapshot.positions), key_groups.into());
-    load_savepoint(task, snapshot.encode().size(), origin.download_time, env);
+    let bytes = snapshot.encode().size() + unencoded_bytes / u64::from(tasks);
+    load_in_parallel(task, bytes, origin.download_time, env);
     Some(snapshot)
 }

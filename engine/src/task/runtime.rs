@@ -25,8 +25,8 @@ use super::restore::FileDownload;
 use super::sink::Sink;
 use super::snapshot_upload::SnapshotUploads;
 use super::source::Source;
-use super::states::States;
 use super::states::remote::RemoteState;
+use super::states::{States, has_declared_size};
 use crate::task::changelog_progress::ChangelogProgress;
 
 /// The part of a task on which a recovery mechanism operates.
@@ -58,6 +58,8 @@ pub(crate) enum RestoreStage {
     Reading(FileDownload),
     /// Waiting for a service to supply recovery information.
     Recovering,
+    /// Reading a changelog, of which this number of chunks have arrived.
+    Receiving(usize),
     Ready,
 }
 
@@ -297,6 +299,26 @@ impl TaskRuntime {
     /// Whether a request for a file to restore is in flight.
     pub(crate) fn is_downloading(&self) -> bool {
         matches!(&self.stage, RestoreStage::Reading(reading) if reading.has_request_in_flight())
+    }
+
+    /// Returns the number of packets or chunks that an unfinished restore has received.
+    pub(crate) fn received_packets(&self) -> usize {
+        match &self.stage {
+            RestoreStage::Reading(download) => download.received_packets(),
+            RestoreStage::Receiving(chunks) => *chunks,
+            RestoreStage::Recovering | RestoreStage::Ready => 0,
+        }
+    }
+
+    /// Updates the memory of the state, unless checkpoints measure its encoding.
+    pub(crate) fn reserve_memory(&mut self, env: &mut Env) -> TaskResult {
+        let is_measured = env.cluster.recovery.has_barriers() && !env.cluster.checkpoint.are_off();
+        match &mut self.role {
+            Role::Bolt(bolt) if !is_measured || has_declared_size(self.id, env) => {
+                bolt.states.reserve_memory(self.id, None, env)
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(crate) fn is_state_lost(&self) -> bool {

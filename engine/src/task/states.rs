@@ -21,9 +21,10 @@ use stormglass_cluster::model::checkpoint::{Barrier, CompletedCheckpoint};
 use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::step::{SnapshotScope, TaskStep};
+use stormglass_cluster::probes::Site;
 use stormglass_sim::hash::Mixer;
 
-use super::links::Env;
+use super::links::{Env, Failed, TaskResult};
 use crate::task::bugs;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::backing::Backing;
@@ -384,13 +385,43 @@ impl States {
         Snapshot { states: declared_schemas(component), ..Snapshot::default() }
     }
 
-    /// Returns the memory in bytes of the state that a snapshot was taken of or restored from.
-    pub(crate) fn memory(&self, snapshot: &Snapshot) -> u64 {
-        match (&self.backing.remote, &self.keyed) {
-            (Some(_), Some(state)) => state.weight_of_rows(),
-            _ => snapshot.state_size(),
+    /// Returns the simulated size in bytes of the rows in memory.
+    pub(crate) fn keyed_size(&mut self) -> u64 {
+        if let Some(state) = self.keyed.as_mut().and_then(Arc::get_mut) {
+            state.cache_weights();
         }
+        self.keyed.as_ref().map_or(0, |state| state.weight_of_rows())
     }
+
+    /// Reserves memory for the state. A `snapshot` of it saves weighing the rows, unless they have
+    /// declared sizes, which a merged snapshot lacks. The task fails if the memory is refused.
+    pub(crate) fn reserve_memory(
+        &mut self,
+        task: TaskId,
+        snapshot: Option<&Snapshot>,
+        env: &mut Env,
+    ) -> TaskResult {
+        let bytes = match snapshot.filter(|_| !has_declared_size(task, env)) {
+            Some(_) if self.backing.remote.is_some() => self.keyed_size(),
+            Some(snapshot) => snapshot.state_size(),
+            None => {
+                let operator = self.operator.as_mut().map_or(0, |state| state.snapshot().size());
+                self.keyed_size() + operator
+            }
+        };
+        if env.reserve(Site::TaskState, task, bytes) {
+            return Ok(());
+        }
+        env.cx.observe(Observation::TaskFailed { task, generation: env.generation });
+        Err(Failed)
+    }
+}
+
+/// Whether a task's state counts with another size than that of its encoding.
+pub(crate) fn has_declared_size(task: TaskId, env: &Env) -> bool {
+    let component = env.component(task);
+    let mut cells = component.cells.iter().chain(&component.operator_cells);
+    env.cluster.topology.bytes_per_key().is_some() || cells.any(|cell| cell.weight.is_some())
 }
 
 /// Returns the schemas of the states that a component declares, keyed ones first.

@@ -13,7 +13,7 @@ use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
-use crate::scenario::{Exchange, InputSettings, Scenario, Vertex};
+use crate::scenario::{Exchange, InputSettings, Operation, Scenario, Vertex};
 
 mod component;
 
@@ -34,6 +34,8 @@ const MIN_KEY_GROUPS: u16 = 128;
 pub struct VertexFlow {
     /// Number of tasks, after `topology.parallelism`.
     pub tasks: u16,
+    /// Number of equal parts of the state, which a rescale deals out to the new tasks.
+    parts: u16,
     /// Real records per second of all tasks.
     pub rate: f64,
     /// Share of the time for which the busiest task computes or waits for calls, if it has a core
@@ -100,7 +102,31 @@ impl Scenario {
         }
         let cpu = self.vertex_cpu(name);
         let busy = vertex.scaled_calls(1.0).map_or(cpu, |calls| calls.busy_time(cpu));
-        VertexFlow { load: flow.peak_rate * busy.as_secs_f64(), ..flow }
+        let parts = if vertex.state.0 > 0 { self.state_parts(name, tasks) } else { tasks };
+        VertexFlow { load: flow.peak_rate * busy.as_secs_f64(), parts, ..flow }
+    }
+
+    /// Returns the least common multiple of a vertex's tasks in all deployments, or the number of
+    /// key groups if that is lower.
+    fn state_parts(&self, name: &str, tasks: u16) -> u16 {
+        let mut counts = Vec::from_iter(self.topology.vertices[name].state_parts);
+        counts.extend(self.rescaled_from.get(name));
+        for spec in &self.operations {
+            if let Operation::Upgrade { parallelism, .. } = &spec.operation {
+                counts.extend(parallelism.get(name));
+            }
+        }
+        let groups = self.topology.max_parallelism.unwrap_or(MIN_KEY_GROUPS).max(tasks);
+        let is_common = |parts: &u16| counts.iter().all(|count| parts.is_multiple_of(*count));
+        (tasks..groups).step_by(tasks.into()).find(is_common).unwrap_or(groups)
+    }
+
+    /// Fixes the parts of each vertex's state, before the scenario is narrowed to one deployment.
+    pub fn keep_state_parts(&mut self) {
+        let parts = Vec::from_iter(self.vertex_flows().values().map(|flow| flow.parts));
+        for (vertex, parts) in self.topology.vertices.values_mut().zip(parts) {
+            vertex.state_parts = Some(parts);
+        }
     }
 
     /// Returns the duration to which the times of faults and operations refer. That is the time in
@@ -151,7 +177,7 @@ impl Scenario {
         let largest = task_shares.iter().copied().fold(0.0, f64::max);
         let peak_rate = rate * largest / task_shares.iter().sum::<f64>();
         let simulated_rate = self.simulated_input(topic).rate.as_per_second();
-        VertexFlow { tasks, rate, peak_rate, simulated_rate, load: 0.0 }
+        VertexFlow { tasks, rate, peak_rate, simulated_rate, ..VertexFlow::default() }
     }
 }
 
@@ -160,23 +186,28 @@ fn copies(exchange: Exchange, tasks: u16) -> f64 {
     if exchange == Exchange::Broadcast { tasks.into() } else { 1.0 }
 }
 
-/// Splits the state of a task into the part that changes between two checkpoints, and the rest.
+/// Splits each part of the state into the rows that change between two checkpoints, and the rest.
 fn state_shape(scenario: &Scenario, vertex: &Vertex, flow: &VertexFlow) -> StateShape {
-    let interval = scenario.checkpoint.interval.max(scenario.checkpoint.min_pause).as_secs_f64();
-    let tasks = u64::from(flow.tasks);
+    let checkpoint =
+        if scenario.recovery.takes_snapshots() { scenario.checkpoint } else { Default::default() };
+    let interval = checkpoint.interval.max(checkpoint.min_pause).as_secs_f64();
+    let (tasks, parts) = (u64::from(flow.tasks), u64::from(flow.parts));
     let has = |exchange| vertex.inputs.values().any(|input| *input == exchange);
     let allows_keys = |input: &Exchange| matches!(input, Exchange::Hash | Exchange::Broadcast);
     let is_keyed = has(Exchange::Hash) && vertex.inputs.values().all(allows_keys);
     let changes = vertex.changes.map_or(flow.rate * CHANGED_BYTES, |changes| changes.0 as f64);
     let changed = if is_keyed { vertex.state.0.min((changes * interval) as u64) } else { 0 };
-    let hot_keys = flow.simulated_rate * interval / (RECORDS_PER_HOT_KEY * tasks) as f64;
+    let hot_keys = flow.simulated_rate * interval / (RECORDS_PER_HOT_KEY * parts) as f64;
     let hot_keys = (hot_keys as usize).clamp(1, MAX_HOT_KEYS);
+    let parts_per_task = parts.div_ceil(tasks);
+    let cold_rows = if is_keyed { parts } else { parts_per_task * tasks };
     StateShape {
         is_keyed,
+        parts_per_task,
         has_broadcast: has(Exchange::Broadcast),
         hot_keys,
-        hot_bytes: changed / tasks / hot_keys as u64,
-        cold_bytes: (vertex.state.0 - changed) / tasks,
+        hot_bytes: changed / parts / hot_keys as u64,
+        cold_bytes: (vertex.state.0 - changed) / cold_rows,
     }
 }
 
@@ -204,7 +235,7 @@ pub(crate) fn topology(scenario: &Scenario) -> TopologyBuilder {
             let input = &flows[to.as_str()];
             let hot_keys = state_shape(scenario, reader, input).hot_keys;
             let keys = (exchange == Exchange::Hash)
-                .then(|| Keys::new(groups, input.tasks, hot_keys, reader.skew));
+                .then(|| Keys::new(groups, input.tasks, input.parts, hot_keys, reader.skew));
             let ratio = fan_out(output_rate * reader.intake, copies(exchange, input.tasks));
             outlets.push(Outlet::new(to, ratio, keys, &mut sequences));
         }

@@ -219,6 +219,7 @@ fn take_rescale(
     }
     let topology = scenario.initial_topology(registry, None)?;
     scenario.keep_topic_places();
+    scenario.keep_state_parts();
     let before = std::mem::take(&mut scenario.rescaled_from);
     // The key for all chains of a jar is no component.
     let is_for_all = before.keys().any(|name| topology.find(name).is_none());

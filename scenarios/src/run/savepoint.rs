@@ -129,9 +129,11 @@ impl Savepoint {
         let (mut sent, mut received) = (0, 0);
         for new in topology.components() {
             let Some(old) = counterpart(&self.topology, new) else { continue };
-            let parts =
-                old.tasks().filter_map(|task| self.completed.parts[task.index()].inline.as_ref());
-            let bytes: u64 = parts.map(Payload::size).sum();
+            let parts = old.tasks().map(|task| &self.completed.parts[task.index()]);
+            // Merged increments have only their encoded size.
+            let sizes =
+                parts.filter_map(|part| Some(part.inline.as_ref()?.size().max(part.state_size)));
+            let bytes: u64 = sizes.sum();
             let largest_share =
                 |tasks: u64, machines: u64| bytes / tasks * tasks.div_ceil(machines.max(1));
             sent += largest_share(old.parallelism.into(), cluster.members(Role::Store).into());

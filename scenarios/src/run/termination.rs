@@ -46,6 +46,8 @@ pub(super) struct Progress {
     pub advanced_at: Instant,
     /// Time until which a busy job continues although it is out of time.
     overtime_until: Instant,
+    /// Number of packets that unfinished restores had received at the last sample in overtime.
+    pub received_packets: usize,
     commits: u64,
     /// Time at which `commits` last rose, or nothing waited for a commit.
     committed_at: Instant,
@@ -226,9 +228,9 @@ impl Progress {
         self.is_overdue(cluster, faults) && cluster.world.now() >= self.advanced_at + self.lull
     }
 
-    /// Notes that a resource works off a backlog, which gives the job another lull.
-    pub(super) fn on_busy(&mut self, now: Instant, faults: &FaultInjector) {
-        if now < self.advanced_at.max(faults.healed_at) + self.lull * MAX_BUSY_LULLS {
+    /// Notes that work which `began` in time continues, which gives the job another lull.
+    pub(super) fn on_busy(&mut self, began: Instant, now: Instant, faults: &FaultInjector) {
+        if began < self.advanced_at.max(faults.healed_at) + self.lull * MAX_BUSY_LULLS {
             self.overtime_until = now + self.lull;
         }
     }

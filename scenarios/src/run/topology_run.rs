@@ -98,8 +98,14 @@ impl TopologyRun {
         progress.sample_completion(cluster, now);
         progress.sample_stop(cluster, faults);
         if progress.is_overdue(cluster, faults) {
-            if self.resources.while_stuck.is_saturated() || is_loading_state(cluster) {
-                progress.on_busy(now, faults);
+            let packets = cluster.current_workers().map(|(_, worker)| worker.received_packets());
+            let before = std::mem::replace(&mut progress.received_packets, packets.sum());
+            if progress.received_packets > before || is_loading_state(cluster) {
+                // One restore ends by itself, however large the state is.
+                let began = cluster.world.watcher().metrics.restarts.last_failure_time();
+                progress.on_busy(began.unwrap_or(Instant::ZERO), now, faults);
+            } else if self.resources.while_stuck.is_saturated() {
+                progress.on_busy(now, now, faults);
             }
             self.try_overload();
         }

@@ -29,7 +29,7 @@ pub struct TaskTransaction {
     /// Incremental snapshot of the changed state. Counts with its actual size: if one key stands
     /// for many, only one of them has changed.
     pub changes: Snapshot,
-    /// Logical size in bytes of each key during a restore, if it differs from the actual size.
+    /// Mean logical size in bytes of a key during a restore, if it differs from the actual size.
     pub key_weight: Option<u64>,
 }
 
@@ -116,7 +116,7 @@ pub struct TopicRead {
     pub batches: Vec<Arc<Data>>,
 }
 
-/// Maximum bytes of state per message, so that a large state does not delay other messages.
+/// Bytes of state per message, unless the packets of files are larger.
 pub const STATE_CHUNK_SIZE: u64 = 256 << 10;
 
 /// A task's state after its last transaction.

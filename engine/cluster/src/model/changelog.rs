@@ -16,7 +16,7 @@ pub struct Changelog {
     snapshots: Vec<Snapshot>,
     /// Encoded size of the full state.
     base_bytes: u64,
-    /// Logical size of the increments.
+    /// Encoded size of the increments.
     increment_bytes: u64,
     /// Logical bytes per key in the full state; `None` to use the encoded size.
     pub key_weight: Option<u64>,

@@ -306,7 +306,7 @@ impl BrokerState {
 
     /// Sends updates to the subscribers of the tasks whose topics have changed.
     pub(super) fn send_updates(&mut self, replies: &mut Replies, cx: &mut Cx) {
-        self.changelogs.send_updates(&self.topics, replies, cx);
+        self.changelogs.send_updates(&self.topics, &self.cluster, replies, cx);
     }
 
     /// Reports the state, and the last commits, whose reports a crash may have cut off.

@@ -24,6 +24,7 @@ const SETTINGS: ControlSettings = ControlSettings {
         deploy_cpu: Span::ZERO,
         first_deploy_cpu: Span::ZERO,
         restore_rate: None,
+        changelog_read_rate: None,
     },
     scheduler: Scheduler::Even,
 };

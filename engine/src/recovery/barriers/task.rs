@@ -27,7 +27,7 @@ use stormglass_sim::node::TimerId;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::task::inputs::unaligned::InFlightCollection;
-use crate::task::links::{Env, Failed, TaskResult};
+use crate::task::links::{Env, TaskResult};
 use crate::task::restore;
 use crate::task::restore::FileDownload;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
@@ -77,7 +77,8 @@ impl TaskRecovery for TaskCheckpointer {
             return;
         }
         let part = &completed.parts[runtime.id.index()];
-        let inline = part.inline.as_ref().and_then(Snapshot::decode);
+        let inline =
+            part.inline.as_ref().and_then(|data| restore::load_inline(runtime.id, data, env));
         let keyed = matches!(&runtime.role, Role::Bolt(bolt) if bolt.states.keyed.is_some());
         // The local copy lacks in-flight data, which arrives after the state is snapshotted.
         let can_use_local = keyed && !env.cluster.barriers.may_overtake();
@@ -297,7 +298,7 @@ impl TaskCheckpointer {
                 }
                 let from = self.restored_from.as_deref().map(|completed| (completed, &snapshot));
                 bolt.states.init_backend(id, from, env);
-                if reserve_state_memory(id, bolt.states.memory(&snapshot), env).is_err() {
+                if bolt.states.reserve_memory(id, Some(&snapshot), env).is_err() {
                     env.report_failed(id);
                     env.cx.exit();
                     return true;
@@ -376,7 +377,7 @@ impl TaskCheckpointer {
                 bolt.is_stopped |= barrier.kind.stops_job();
                 bolt.states.snapshot_state(task, checkpoint, &mut snapshot, env);
                 bolt.states.make_incremental(&barrier, &runtime.uploads, &mut snapshot, env);
-                reserve_state_memory(task, bolt.states.memory(&snapshot), env)?;
+                bolt.states.reserve_memory(task, Some(&snapshot), env)?;
             }
             Role::Sink(sink) => {
                 awaited_precommit = sink.snapshot_state(&barrier, &mut snapshot, env)
@@ -491,15 +492,6 @@ impl TaskCheckpointer {
             env.send_to_coordinator(Message::SinkFinished { checkpoint, generation, task });
         }
     }
-}
-
-/// Reserves memory for a task's state. The task fails if it is refused.
-fn reserve_state_memory(task: TaskId, bytes: u64, env: &mut Env) -> TaskResult {
-    if env.reserve(Site::TaskState, task, bytes) {
-        return Ok(());
-    }
-    env.cx.observe(Observation::TaskFailed { task, generation: env.generation });
-    Err(Failed)
 }
 
 /// Puts a snapshot's in-flight data back into the channels. Returns false if a channel is unknown.

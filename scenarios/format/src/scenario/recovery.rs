@@ -83,6 +83,11 @@ impl RecoveryMechanism {
         matches!(self, RecoveryMechanism::Checkpoints | RecoveryMechanism::MicroBatches)
     }
 
+    /// Whether tasks save snapshots in the stores, at `checkpoint.interval`.
+    pub const fn takes_snapshots(self) -> bool {
+        self.takes_checkpoints() || matches!(self, RecoveryMechanism::StatefulBolts)
+    }
+
     /// Returns the steps by which the mechanism saves state. Generated faults aim at each.
     pub const fn steps(self) -> &'static [EventKind] {
         match self {

@@ -130,6 +130,7 @@ impl Scenario {
     fn after(&self, upgrade: &Operation, plan: &Planner<'_>) -> Result<Scenario, Diagnostic> {
         let mut new = self.clone();
         new.keep_topic_places();
+        new.keep_state_parts();
         new.operations.clear();
         let Operation::Upgrade { name, settings, sql, query, parallelism, .. } = upgrade else {
             return Ok(new);

@@ -5,8 +5,9 @@
 //! fractional part of the id times an irrational step. Unlike random numbers, these spread a few
 //! simulated records as evenly as the many real ones.
 //!
-//! A task has a few *hot* rows, which records overwrite, and one large *cold* row, which never
-//! changes. The first record makes each task write its cold row, so state has its size at once.
+//! The state has equal parts: one per task, or more if the job is rescaled. A part has a few *hot*
+//! rows, which records overwrite, and one large *cold* row, which never changes. The first record
+//! makes the tasks write their cold rows, so state has its size at once.
 
 use std::sync::Arc;
 
@@ -42,29 +43,38 @@ fn fraction(id: i64, step: u64) -> f64 {
 /// The keys of the tasks of a vertex.
 #[derive(Debug)]
 pub(super) struct Keys {
-    /// By task: the key of the cold row, then those of the hot rows.
+    /// By part: the key of the cold row.
+    cold: Vec<i64>,
+    /// By task: the keys of the hot rows.
     by_task: Vec<Vec<i64>>,
     /// Share of the records that go to the first task before the rest is spread evenly.
     surplus: f64,
 }
 
 impl Keys {
-    /// Searches for integers that hash to each task. The first task gets `skew` times the mean.
-    pub(super) fn new(groups: KeyGroups, tasks: u16, hot_keys: usize, skew: f64) -> Keys {
-        let tasks = tasks.min(groups.count);
-        let task_of = |key: i64| {
+    /// Searches for integers that hash to each part. The first task gets `skew` times the mean.
+    pub(super) fn new(
+        groups: KeyGroups,
+        tasks: u16,
+        parts: u16,
+        hot_keys: usize,
+        skew: f64,
+    ) -> Keys {
+        let (tasks, parts) = (tasks.min(groups.count), parts.min(groups.count));
+        let owner_among = |owners: u16, key: i64| {
             let hash = java::deep_hash_code([Value::Int(key)].iter());
-            owner(groups.group_of(hash), tasks, groups.count)
+            owner(groups.group_of(hash), owners, groups.count)
         };
-        let keys = |task| (0..).filter(|key| task_of(*key) == task).take(1 + hot_keys).collect();
-        Keys {
-            by_task: (0..tasks).map(keys).collect(),
-            surplus: ((skew - 1.0) / f64::from(tasks.max(2) - 1)).min(1.0),
+        let (mut cold, mut by_task) = (Vec::new(), vec![Vec::new(); tasks.into()]);
+        for part in 0..parts {
+            let mut keys = (0_i64..).filter(|key| owner_among(parts, *key) == part);
+            cold.extend(keys.next());
+            for key in keys.take(hot_keys) {
+                by_task[usize::from(owner_among(tasks, key))].push(key);
+            }
         }
-    }
-
-    fn cold(&self) -> impl Iterator<Item = i64> {
-        self.by_task.iter().map(|keys| keys[0])
+        by_task.retain(|keys| !keys.is_empty());
+        Keys { cold, by_task, surplus: ((skew - 1.0) / f64::from(tasks.max(2) - 1)).min(1.0) }
     }
 
     /// Maps a number from 0 to below 1 to a hot key.
@@ -74,7 +84,7 @@ impl Keys {
             true => fraction / self.surplus,
             false => (fraction - self.surplus) / (1.0 - self.surplus) * self.by_task.len() as f64,
         };
-        let keys = &self.by_task[position as usize][1..];
+        let keys = &self.by_task[position as usize];
         keys[(position % 1.0 * keys.len() as f64) as usize]
     }
 }
@@ -108,7 +118,7 @@ impl Outlet {
         let mut children = (self.ratio + fraction(id, count_step)) as i64;
         if id == FIRST {
             children = children.max(1);
-            for key in self.keys.iter().flat_map(Keys::cold) {
+            for &key in self.keys.iter().flat_map(|keys| &keys.cold) {
                 out.emit_to(&self.stream, &[FILL.into(), key.into()]);
             }
         }
@@ -122,10 +132,11 @@ impl Outlet {
     }
 }
 
-/// The state of one task. Sizes are per row.
+/// One part of the state. Sizes are per row.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StateShape {
     pub(super) is_keyed: bool,
+    pub(super) parts_per_task: u64,
     pub(super) has_broadcast: bool,
     pub(super) hot_keys: usize,
     pub(super) hot_bytes: u64,
@@ -204,7 +215,10 @@ impl Bolt for StandIn {
         let row = |bytes| std::iter::repeat_n(Value::Int(id), elements(bytes) as usize);
         match key {
             _ if state.is_empty() => {}
-            _ if !state.is_keyed => state.unkeyed().put(cx, row(state.cold_bytes)),
+            _ if !state.is_keyed => {
+                let parts = 0..state.parts_per_task;
+                state.unkeyed().put(cx, parts.flat_map(|_| row(state.cold_bytes)));
+            }
             // A broadcast has no key.
             Value::Null => {}
             _ if id == FILL => state.cold().put(cx, row(state.cold_bytes)),

@@ -68,7 +68,7 @@ pub(super) fn cluster(
         supervisors: initial.map(|(_, node)| node).collect(),
         slots: scenario.cluster.slots,
         raft: scenario.raft,
-        control: control(&scenario.cluster),
+        control: control(scenario),
         origin: None,
         checkpoint: CheckpointSettings {
             interval_during_backlog: scenario.interval_during_backlog(),
@@ -130,7 +130,7 @@ const fn barriers(barriers: &CheckpointSettings) -> BarrierMode {
     }
 }
 
-fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
+fn control(Scenario { cluster, disk, .. }: &Scenario) -> ControlSettings {
     let interval = cluster.heartbeat_interval;
     ControlSettings {
         heartbeat_interval: interval,
@@ -156,6 +156,7 @@ fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
             init_time: cluster.init_time,
             tasks_stay: !cluster.spread_tasks,
             restore_rate: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
+            changelog_read_rate: Some(disk.bandwidth.0),
         },
         scheduler: cluster.scheduler,
     }

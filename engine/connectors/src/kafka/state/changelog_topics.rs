@@ -15,6 +15,7 @@ use core::ops::Range;
 use smol_str::format_smolstr;
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{Generation, TaskId};
+use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::message::topics::{
@@ -26,8 +27,9 @@ use stormglass_cluster::model::changelog::Changelog;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::services::replies::Replies;
-use stormglass_sim::node::ConnId;
+use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::Span;
 
 use super::entry::{Reporter, shared};
 use crate::kafka::bugs;
@@ -97,7 +99,7 @@ struct Subscriber {
     client: ClientId,
     retained: Option<RetainedTaskState>,
     standby: bool,
-    /// Progress of a state transfer: number of full chunks left to send, and number in flight.
+    /// Progress of a state transfer: bytes left to send in chunks, and chunks in flight.
     chunks: Option<(u64, u64)>,
 }
 
@@ -276,15 +278,25 @@ impl ChangelogTopics {
         self.changed_tasks.push(task);
     }
 
-    pub(super) fn send_updates(&mut self, model: &Topics, replies: &mut Replies, cx: &mut Cx) {
+    pub(super) fn send_updates(
+        &mut self,
+        model: &Topics,
+        cluster: &Cluster,
+        replies: &mut Replies,
+        cx: &mut Cx,
+    ) {
         let mut changed = core::mem::take(&mut self.changed_tasks);
         changed.sort_unstable();
         changed.dedup();
         for task in changed {
             let Some(topics) = self.tasks.get_mut(&task) else { continue };
             for subscriber in 0..topics.subscribers.len() {
-                while let Some(read) = topics.next_update(subscriber, model) {
+                while let Some(read) = topics.next_update(subscriber, model, cluster) {
                     let has_more_chunks = read.chunk_size > 0 && read.state.is_none();
+                    let read_rate = cluster.control.replacement.changelog_read_rate;
+                    if has_more_chunks && let Some(rate) = read_rate {
+                        cx.sleep(Lane(0), Span::secs(1).scale(read.chunk_size, rate));
+                    }
                     let Subscriber { conn, client, .. } = topics.subscribers[subscriber];
                     replies.write(conn, Message::service(client, read), cx);
                     if !has_more_chunks {
@@ -347,7 +359,12 @@ impl TaskTopics {
 
     /// Returns a subscriber's next update: its state or missed transactions, and further inbox
     /// batches. Returns `None` while state chunks must be acknowledged first.
-    fn next_update(&mut self, subscriber: usize, model: &Topics) -> Option<TopicRead> {
+    fn next_update(
+        &mut self,
+        subscriber: usize,
+        model: &Topics,
+        cluster: &Cluster,
+    ) -> Option<TopicRead> {
         let (oldest, reader) = (self.oldest, &mut self.subscribers[subscriber]);
         let mut read = TopicRead {
             durable: self.durable,
@@ -367,16 +384,20 @@ impl TaskTopics {
         } else {
             let snapshot = self.changelog.compacted();
             let size = snapshot.state_size();
-            let (left, in_flight) = reader.chunks.get_or_insert((size / STATE_CHUNK_SIZE, 0));
+            // A task is ready with the last message, so all that it must load comes before.
+            let is_loaded =
+                cluster.control.replacement.restore_rate.is_some() && snapshot.positions.is_empty();
+            let last_size = if is_loaded { 0 } else { size % STATE_CHUNK_SIZE };
+            let (left, in_flight) = reader.chunks.get_or_insert((size - last_size, 0));
             if *in_flight == MAX_CHUNKS_IN_FLIGHT || *left == 0 && *in_flight > 0 {
                 return None;
             }
             if *left > 0 {
-                (*left, *in_flight) = (*left - 1, *in_flight + 1);
-                read.chunk_size = STATE_CHUNK_SIZE;
+                read.chunk_size = STATE_CHUNK_SIZE.max(cluster.store.packet.0).min(*left);
+                (*left, *in_flight) = (*left - read.chunk_size, *in_flight + 1);
                 return Some(read);
             }
-            (reader.chunks, read.chunk_size) = (None, size % STATE_CHUNK_SIZE);
+            (reader.chunks, read.chunk_size) = (None, last_size);
             let snapshot = snapshot.clone();
             read.state = Some(Arc::new(TopicState { inbox_offset: self.consumed, snapshot }));
         }

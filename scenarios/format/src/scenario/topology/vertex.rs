@@ -69,6 +69,9 @@ pub struct Vertex {
     /// other reads has a sink, and that is "transactional".
     #[setting(default, structural)]
     pub sink: Option<Delivery>,
+    /// Number of equal parts of the state in the other deployments of the job.
+    #[setting(skip)]
+    pub state_parts: Option<u16>,
 }
 
 impl Vertex {
