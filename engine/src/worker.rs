@@ -20,7 +20,8 @@ use stormglass_cluster::message::service::{ClientId, Envelope};
 use stormglass_cluster::message::{Credit, Deployment, Message, not_to, to};
 use stormglass_cluster::model::assignment::{Assignment, SparedTasks};
 use stormglass_cluster::observation::Observation;
-use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::detail::{ClientMessage, Detail};
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::{Probe, Site};
 use stormglass_cluster::raft::Term;
 use stormglass_cluster::services::link::Link;
@@ -219,6 +220,20 @@ impl Worker {
         self.regions.iter().flat_map(move |region| {
             let runnable = region.tasks.iter().filter(move |task| task.is_runnable(recovery));
             runnable.map(|task| (task.runtime.id, region.assignment.lane_of(task.runtime.id)))
+        })
+    }
+
+    /// Returns all that a task waits for, except input; `None` if it is not on this worker.
+    pub fn waits_of(&self, id: TaskId) -> Option<Vec<Wait>> {
+        self.regions.iter().find_map(|region| {
+            let task = region.tasks.iter().find(|task| task.runtime.id == id)?;
+            Some(if !region.links.is_intact() {
+                [Wait::Restart].into()
+            } else if task.runtime.is_ready() && !region.is_running {
+                [Wait::Start].into()
+            } else {
+                task.waits(&self.cluster.recovery)
+            })
         })
     }
 
@@ -445,10 +460,14 @@ impl Worker {
                 true => Ok(()),
                 false if client.is_changelog => task.on_changelog_event(event, env),
                 false => {
-                    if let ClientEvent::Reply { message, .. } = event
+                    if let ClientEvent::Reply { from, message } = event
                         && env.cx.is_traced()
+                        && from != env.cx.me()
                     {
-                        env.cx.detail(message);
+                        env.cx.detail(&ClientMessage {
+                            envelope: Arc::clone(message),
+                            is_request: false,
+                        });
                     }
                     task.on_client_event(event, env)
                 }

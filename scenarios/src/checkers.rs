@@ -396,6 +396,11 @@ impl Checkers {
         if let Some(failure) = report.downcast_ref() {
             return self.common.poison_input.on_child_failure(failure);
         }
+        if let Some(expected) = &mut self.findings.expected
+            && let Some(state) = report.downcast_ref()
+        {
+            return expected.add_saved(state);
+        }
         self.common.services.on_report(node, report, &mut self.findings);
     }
 

@@ -587,8 +587,8 @@ impl Watcher<Node> for RunObserver {
         if let Some(event) = detail.downcast_ref() {
             return self.children.on_event(at.time, at.node, event);
         }
-        if let Some(reply) = detail.downcast_ref() {
-            return self.trace.iter_mut().for_each(|trace| trace.on_answer(at, reply));
+        if let Some(message) = detail.downcast_ref() {
+            return self.trace.iter_mut().for_each(|trace| trace.on_client_message(at, message));
         }
         if let Some(step) = detail.downcast_ref() {
             return self.trace.iter_mut().for_each(|trace| trace.on_step(at, step));

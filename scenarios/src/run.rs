@@ -14,17 +14,20 @@
 //!   `life` replaces one deployment by the next, and `hand_over` decides which state is kept.
 //!   `quiet` skips the time in which all jobs wait.
 //! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `programs`,
-//!   `hosted`, `warnings` and the recovery time from `baseline`.
+//!   `hosted`, `repetition`, `warnings` and the recovery time from `baseline`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use inspect::quiet::{self, QuietPeriod};
+use inspect::repetition;
 use limits::Limits;
+use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_engine::node::Node;
 use stormglass_format::budget::{Name, service_log};
 use stormglass_format::plan::Fork;
@@ -107,8 +110,11 @@ impl Run {
     pub fn new(setup: Setup) -> Run {
         let expires = JobOracle::of(&setup.topology).is_some_and(JobOracle::has_expiring_state);
         let uses_checksums = setup.uses_checksums();
-        let origin = (uses_checksums || expires || setup.upstream.is_some())
-            .then(|| Arc::new(setup.clone()));
+        let origin = (uses_checksums
+            || expires
+            || setup.upstream.is_some()
+            || repetition::is_checked(&setup))
+        .then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
         let mut run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
         if uses_checksums {
@@ -504,6 +510,9 @@ impl Run {
             self.first.hand_over(outcome);
             outcome = self.cut_short(None);
         }
+        if let Some(origin) = &self.origin {
+            repetition::check(origin, &mut outcome);
+        }
         outcome
     }
 
@@ -634,6 +643,17 @@ impl Run {
     /// topology recovers without checkpoints.
     pub fn tables(&self) -> Option<Vec<ComponentTable>> {
         inspect::state_tables::tables(&self.first.cluster)
+    }
+
+    /// Returns all that the tasks of the newest generation wait for, except input.
+    pub fn waits(&self) -> Vec<(TaskId, Wait)> {
+        let (cluster, mut waits) = (&self.first.cluster, Vec::new());
+        for task in (1..=cluster.setup.topology.tasks()).map(TaskId) {
+            let own = cluster.current_workers().find_map(|(_, worker)| worker.waits_of(task));
+            waits
+                .extend(own.unwrap_or(vec![Wait::Deployment]).into_iter().map(|wait| (task, wait)));
+        }
+        waits
     }
 
     fn observer(&self) -> &RunObserver {

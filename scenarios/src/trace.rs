@@ -16,6 +16,7 @@ use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::detail::ClientMessage;
 use stormglass_cluster::observation::step::TaskStep;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
@@ -32,7 +33,7 @@ use difference::StepDivergence;
 use fingerprints::OutputIndex;
 use gauges::GaugeSample;
 pub use step::{StepOutline, TracedStep};
-use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::expectations::{TableDifference, WrongState};
 
 /// Maximum number of later results that a stored tuple is followed to, unless it is in a join.
 pub const MAX_LATER_RESULTS: usize = 3;
@@ -49,8 +50,8 @@ pub struct Trace {
     pub entries: Arc<Vec<TraceEntry>>,
     /// The keys of the steps, each once for its component.
     pub keys: Vec<(ComponentId, Vec<Value>)>,
-    /// The replies of services to sinks, in order. A long run has only the first ones.
-    pub answers: Vec<ServiceAnswer>,
+    /// The requests of sinks and their replies, in order. A long run has only the first ones.
+    pub messages: Vec<(Instant, ClientMessage)>,
     /// Time at which the budget of memory was spent, or a brief trace had its rows. Later steps are
     /// only those of the [`Focus`], and reads that emit nothing.
     pub full_at: Option<Instant>,
@@ -77,17 +78,8 @@ pub struct Trace {
     pub divergence: Option<StepDivergence>,
     /// The tables of sinks that differ from their references.
     pub tables: Vec<TableDifference>,
+    pub wrong_state: Option<WrongState>,
     pub gauges: Vec<GaugeSample>,
-}
-
-#[derive(Clone, Debug)]
-pub struct ServiceAnswer {
-    /// Number of the kernel event that delivered it.
-    pub event: u64,
-    pub at: Instant,
-    pub task: TaskId,
-    /// Starts with the `Debug` output of the message, whose type only its connector knows.
-    pub debug_text: String,
 }
 
 impl PartialEq for Trace {

@@ -27,6 +27,7 @@ mod operation;
 pub mod queue;
 pub mod step;
 pub mod table;
+pub mod wait;
 pub mod wire;
 
 use acking::AckingEvent;

@@ -17,6 +17,7 @@ use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::sink_output::{SinkOutput, TransactionRecords};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::Probe;
 
 use super::inputs::Inputs;
@@ -148,6 +149,11 @@ impl Sink {
     /// one.
     pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         self.connector().into_iter().for_each(|sink| sink.on_checkpoint_aborted(checkpoint, env));
+    }
+
+    pub(crate) fn wait(&self) -> Option<Wait> {
+        let Output::Connector(sink) = &self.writer else { return None };
+        if self.has_room() { sink.wait() } else { Some(Wait::Acceptance { records: sink.awaited }) }
     }
 
     pub(crate) fn is_fully_committed(&self) -> bool {

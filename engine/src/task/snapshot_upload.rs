@@ -11,6 +11,7 @@ use stormglass_cluster::message::Message;
 use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
 use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::observation::{AbortReason, CheckpointStep};
 use stormglass_cluster::probes::{Probe, Site};
 
@@ -63,6 +64,11 @@ impl SnapshotUploads {
 
     pub(crate) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
+    }
+
+    pub(crate) fn wait(&self) -> Option<Wait> {
+        let oldest = self.pending.iter().find(|upload| upload.unconfirmed.is_some())?;
+        Some(Wait::Upload { checkpoint: oldest.checkpoint })
     }
 
     pub(crate) fn assert_settled(&self) {

@@ -20,6 +20,7 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::step::StepKind;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::Probe;
 use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::sorted::SortedMap;
@@ -308,6 +309,19 @@ impl Source {
     /// Whether the source has no fetch in flight and no poll timer set, and has not stopped.
     pub(crate) fn is_idle(&self) -> bool {
         !self.is_fetching && !self.is_poll_timer_set && !self.is_stopped
+    }
+
+    pub(crate) fn wait(&self) -> Option<Wait> {
+        if self.is_stopped || self.is_inactive {
+            return Some(Wait::Operation { is_stopped: self.is_stopped });
+        }
+        if self.is_fetching {
+            return Some(Wait::Fetch { next: self.positions.first().copied() });
+        }
+        let records = &self.tracker.as_ref()?.pending;
+        let (pending, failed) =
+            (records.in_flight_count() as u64, records.replay_queue().len() as u64);
+        (pending + failed > 0).then_some(Wait::Acks { pending, failed })
     }
 
     /// Returns the time from which a poll has an effect even if no record arrives.

@@ -20,6 +20,7 @@ use stormglass_cluster::cluster::state::StateBackend;
 use stormglass_cluster::model::checkpoint::{Barrier, CompletedCheckpoint};
 use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::detail::SavedState;
 use stormglass_cluster::observation::step::{SnapshotScope, TaskStep};
 use stormglass_cluster::probes::Site;
 use stormglass_sim::hash::Mixer;
@@ -306,6 +307,13 @@ impl States {
         }
         if env.cx.traces_values() && !self.is_empty() {
             self.trace_snapshot(task, checkpoint, Some(snapshot), env);
+        }
+        if let Some(state) = self.keyed.as_ref().filter(|_| env.cx.is_traced()) {
+            let changed = self.remote_ref().and_then(RemoteState::last_partial_snapshot);
+            let keys = changed.into_iter().flatten();
+            let rows = keys.map(|(_, key)| (key.to_vec(), state.row(key).unwrap_or(&[]).to_vec()));
+            let groups = Arc::clone(&snapshot.groups);
+            env.cx.detail(&SavedState { task, checkpoint, groups, rows: rows.collect() });
         }
         observe_groups(task, checkpoint, snapshot, env);
         if let Some(data) = &snapshot.operator {

@@ -18,6 +18,7 @@ use stormglass_cluster::message::store::GetDone;
 use stormglass_cluster::message::{Data, Deployment, Message};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::AbortReason;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::Site;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
@@ -355,6 +356,28 @@ impl Task {
         };
         let is_ready = self.runtime.is_ready();
         has_input && is_ready && self.recovery.may_execute() && !self.runtime.outbox.is_stalled()
+    }
+
+    /// Returns all that the task waits for, except input.
+    pub(crate) fn waits(&self, recovery: &Recovery) -> Vec<Wait> {
+        let TaskRuntime { role, outbox, uploads, stage, .. } = &self.runtime;
+        match stage {
+            RestoreStage::Reading(_) => return [Wait::Download].into(),
+            RestoreStage::Ready if self.recovery.may_execute() => {}
+            _ => return [Wait::Recovery].into(),
+        }
+        let (own, barrier, has_work) = match role {
+            Role::Source(source) => {
+                (source.wait(), None, source.is_idle() && !source.is_finished())
+            }
+            Role::Bolt(bolt) => {
+                let lacks_rows = bolt.inputs.has_next() && !bolt.has_ready_batch();
+                (lacks_rows.then_some(Wait::Rows), bolt.inputs.wait(), bolt.has_ready_batch())
+            }
+            Role::Sink(sink) => (sink.wait(), sink.inputs.wait(), sink.inputs.has_next()),
+        };
+        let thread = (has_work && self.is_runnable(recovery)).then_some(Wait::Thread);
+        [own, barrier, thread, outbox.wait(), uploads.wait()].into_iter().flatten().collect()
     }
 
     fn may_execute(&self, env: &mut Env) -> bool {

@@ -10,12 +10,13 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_harness::help::heading;
 use stormglass_harness::text::forks;
+use stormglass_harness::text::lines::LineKind;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_studies::failure::explain::chain::{self, CausalChain, ChainEvent};
 use stormglass_studies::failure::explain::critical::{self, FaultSensitivity, TIME_SHIFT};
 use stormglass_studies::failure::explain::likelihood::{self, ForkResults};
-use stormglass_studies::failure::explain::{RerunResult, lives, state};
+use stormglass_studies::failure::explain::{RerunResult, lives, state, waits};
 use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
@@ -114,6 +115,7 @@ struct ExplanationJson<'a> {
     query: Option<&'a WrongQuery>,
     lives: &'a [LifeLine],
     answers: &'a [LifeLine],
+    waits: &'a [LifeLine],
     chain: Vec<ChainLinkJson>,
     faults: &'a [FaultSensitivity],
     without_any_fault: RerunResult,
@@ -210,6 +212,7 @@ fn explain_job(
         report,
         records: WrongRecords::find(&report, args.all).unwrap_or_default(),
         query: WrongQuery::find(&report),
+        waits: wait_lines(&setup, violation, &report.names()),
         violation,
         chain: &chain,
         faults: &faults,
@@ -219,6 +222,22 @@ fn explain_job(
     };
     let text = if args.json { explanation.json() } else { explanation.page() };
     Ok(CommandResult::new(text, ExitStatus::Broken))
+}
+
+/// Describes the lasting waits of tasks, if the job stands still.
+fn wait_lines(setup: &Setup, violation: &Violation, names: &Names<'_>) -> Vec<LifeLine> {
+    if !matches!(violation.invariant(), Invariant::Progress | Invariant::NoStall)
+        || matches!(violation.finding, Finding::Submitted { .. })
+    {
+        return Vec::new();
+    }
+    let lines = waits::lasting_until(setup, violation.at).into_iter().map(|(since, task, wait)| {
+        let mut facts = Vec::new();
+        wait.facts(&mut |name, fact| facts.push((name, fact)));
+        let text = format!("waits for {}", names.fill(wait.kind().text, &facts, None));
+        LifeLine { at_ns: since.nanos(), place: names.task(task), text, kind: LineKind::Data }
+    });
+    lines.collect()
 }
 
 fn finding_request(args: &ExplainArgs) -> FindingRequest<'_> {
@@ -301,7 +320,7 @@ struct WrongRecords {
     differences: Vec<Difference>,
     title: String,
     lines: Vec<LifeLine>,
-    answers: Vec<LifeLine>,
+    messages: Vec<LifeLine>,
     is_guess: bool,
 }
 
@@ -310,13 +329,16 @@ impl WrongRecords {
         let writer = LifeWriter::new(report, shows_all)?;
         let mut violations = report.outcome.violations().iter();
         let violation = violations.find(|found| lives::is_about_data(found))?;
-        let lives = writer.finder.of_violation(violation);
+        let lives = match writer.wrong_edge() {
+            Some((_, steps)) => writer.finder.of_steps(&steps),
+            None => writer.finder.of_violation(violation),
+        };
         let (title, lines) = (writer.title(&lives), writer.lines(&lives));
         Some(WrongRecords {
             differences: writer.differences(),
             title,
             lines,
-            answers: writer.answers(violation, &lives),
+            messages: writer.messages(violation, &lives),
             is_guess: lives.is_guess,
         })
     }
@@ -326,6 +348,7 @@ struct Explanation<'a> {
     report: Report<'a>,
     violation: &'a Violation,
     records: WrongRecords,
+    waits: Vec<LifeLine>,
     query: Option<WrongQuery>,
     chain: &'a CausalChain,
     faults: &'a [FaultSensitivity],
@@ -337,23 +360,30 @@ struct Explanation<'a> {
 impl Explanation<'_> {
     fn page(&self) -> String {
         let terminal = self.report.terminal;
-        let WrongRecords { differences, title, lines, answers, is_guess } = &self.records;
+        let WrongRecords { differences, title, lines, messages, is_guess } = &self.records;
         // The causal chain is left out if the records alone explain the failure.
         let records_suffice = lives::is_about_data(self.violation)
             && (!differences.is_empty() || !lines.is_empty() && !is_guess)
-            && self.violation.invariant() != Invariant::Progress;
+            && (self.violation.invariant() != Invariant::Progress || !messages.is_empty());
         let differences = Vec::from_iter(differences.iter().map(|wrong| wrong.render(terminal)));
         let shows_curve = terminal.is_verbose() || !self.failure_curve.is_empty();
         let steps = self.operator_section();
-        let shows_chain = self.shows_all || !records_suffice && steps.is_empty();
+        let shows_chain =
+            self.shows_all || !records_suffice && steps.is_empty() && self.waits.is_empty();
         let query_lines = if self.shows_all { usize::MAX } else { QUERY_LINES };
         join_sections([
             failure::page(&self.report) + &terminal.details(|| self.job_line()),
             words::unless_empty(&terminal.heading("What is wrong"), &differences.join("\n"), ""),
             self.query.iter().map(|query| query.render(query_lines, terminal)).collect::<String>(),
             steps,
+            lives_section("Tasks that wait, and since when", &self.waits, self.shows_all, terminal),
             lives_section(title, lines, self.shows_all, terminal),
-            lives_section("Answers of the sink's service", answers, self.shows_all, terminal),
+            lives_section(
+                "Requests of the sink, and their replies",
+                messages,
+                self.shows_all,
+                terminal,
+            ),
             if shows_chain { self.operations_section() } else { String::new() },
             if shows_chain { self.chain_section() } else { String::new() },
             self.faults_section(),
@@ -552,7 +582,8 @@ impl Explanation<'_> {
             differences: &self.records.differences,
             query: self.query.as_ref(),
             lives: &self.records.lines,
-            answers: &self.records.answers,
+            answers: &self.records.messages,
+            waits: &self.waits,
             chain: chain.collect(),
             faults: self.faults,
             without_any_fault: self.without_any,

@@ -3,14 +3,19 @@
 use std::cmp::Ordering;
 
 use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 use stormglass_cluster::observation::RegisterOp;
 use stormglass_cluster::observation::fact::Fact;
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::expectations::WrongState;
 use stormglass_verdict::finding::{Finding, MessageTemplate, RegisterCall};
 
-use crate::text::words::{Names, amount, count, instant, plural};
+use crate::page::printable;
+use crate::text::words::{Names, amount, count, instant, plural, tuple};
 use crate::text::{rows, script};
 
+/// Number of characters that are shown on each side of the first difference of two values.
+const CONTEXT_CHARS: usize = 40;
 const POSITION_NOTE: &str =
     " (for the result of a timer, the offset says when it fired and names no record)";
 
@@ -39,6 +44,13 @@ impl Names<'_> {
                     checkpoint.0,
                     task(*owner)
                 )
+            }
+            Finding::KeyGroupDiffers { .. }
+            | Finding::KeyGroupMissing { .. }
+            | Finding::SavedRowDiffers { .. }
+                if let Some(wrong) = self.trace.and_then(|trace| trace.wrong_state.as_ref()) =>
+            {
+                self.wrong_state(wrong)
             }
             Finding::KeyGroupDiffers { task: by, checkpoint, keys, expected_keys, .. } => {
                 let difference = match keys.cmp(expected_keys) {
@@ -114,6 +126,27 @@ impl Names<'_> {
                 self.fill(template, &facts, None) + if is_unclear { POSITION_NOTE } else { "" }
             }
         }
+    }
+
+    fn wrong_state(&self, wrong: &WrongState) -> String {
+        let texts = [&wrong.found, &wrong.expected].map(|value| match value {
+            Value::Null => "nothing".to_string(),
+            _ => printable(&value.to_string()),
+        });
+        let same =
+            texts[0].chars().zip(texts[1].chars()).take_while(|(one, other)| one == other).count();
+        let (start, end) = (same.saturating_sub(CONTEXT_CHARS), same + CONTEXT_CHARS);
+        let dots = |is_cut: bool| if is_cut { "…" } else { "" };
+        let [found, expected] = texts.map(|text| {
+            let part = String::from_iter(text.chars().take(end).skip(start));
+            format!("{}{part}{}", dots(start > 0), dots(text.chars().count() > end))
+        });
+        let (task, key) = (self.task(wrong.task), tuple(&wrong.key));
+        format!(
+            "{task} saved wrong state in checkpoint {}: key {key} has {found} in `{}`; expected \
+             {expected}",
+            wrong.checkpoint.0, wrong.cell
+        )
     }
 
     /// Formats the example of a wrong table with the columns of the script.

@@ -1,4 +1,4 @@
-//! Sentences for the lives of records. `difference` has those for what is wrong.
+//! Sentences for the lives of records. `difference` and `changelog` have those for what is wrong.
 
 use std::fmt::Write;
 use std::ops::RangeInclusive;
@@ -13,12 +13,13 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_cluster::observation::step::{HeldUse, SnapshotScope, StepKind, TaskStep};
+use stormglass_format::scenario::RecoveryMechanism;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::trace::{Concern, StepOutline, Trace, TraceEvent, shown_key};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
-use stormglass_studies::failure::explain::answers;
 use stormglass_studies::failure::explain::lives::{LifeEvent, LifeFinder, Lives};
+use stormglass_studies::failure::explain::messages;
 use stormglass_verdict::finding::Violation;
 
 use crate::page::printable;
@@ -26,6 +27,7 @@ use crate::summary::report::Report;
 use crate::text::recovery::restart_reason;
 use crate::text::words::{self, DATES, Names, count, event_time, plural};
 
+mod changelog;
 pub(crate) mod difference;
 
 use stormglass_harness::text::lines::LineKind;
@@ -47,6 +49,8 @@ pub(crate) struct LifeWriter<'a> {
     event_times: Option<RangeInclusive<i64>>,
     /// Whether steps show the contents of state. SQL operators pack theirs into numbers.
     shows_state: bool,
+    /// Whether each task has one replica, which goes back only to checkpoints.
+    has_one_history: bool,
 }
 
 /// Cuts a long text short, and makes control characters and repeated spaces visible.
@@ -80,7 +84,16 @@ impl<'a> LifeWriter<'a> {
         let ends = dates.clone().min().zip(dates.max());
         let event_times = ends.map(|(min, max)| min - MONTH_MILLIS..=max + MONTH_MILLIS);
         let shows_state = shows_all || !trace.topology.is_sql();
-        LifeWriter { finder, trace, outcome: report.outcome, names, event_times, shows_state }
+        let has_one_history = report.scenario.recovery == RecoveryMechanism::Checkpoints;
+        LifeWriter {
+            finder,
+            trace,
+            outcome: report.outcome,
+            names,
+            event_times,
+            shows_state,
+            has_one_history,
+        }
     }
 
     /// Returns the key and the value of a record as text.
@@ -474,15 +487,15 @@ impl<'a> LifeWriter<'a> {
         lives.events.iter().map(|event| self.line(*event)).collect()
     }
 
-    /// Returns the answers of a service that bear on a violation.
-    pub(crate) fn answers(&self, violation: &Violation, lives: &Lives) -> Vec<LifeLine> {
-        let lines =
-            answers::around(&self.finder, violation, lives).into_iter().map(|answer| LifeLine {
-                at_ns: answer.at.nanos(),
-                place: self.names.task(answer.task),
-                text: format!("receives {}", shortened(&answers::in_words(answer))),
-                kind: LineKind::Data,
-            });
+    /// Returns the requests and replies of a sink that bear on a violation.
+    pub(crate) fn messages(&self, violation: &Violation, lives: &Lives) -> Vec<LifeLine> {
+        let related = messages::around(&self.finder, violation, lives).into_iter();
+        let lines = related.map(|(at, message)| LifeLine {
+            at_ns: at.nanos(),
+            place: self.names.task(message.envelope.client.task),
+            text: shortened(&messages::in_words(message)),
+            kind: LineKind::Data,
+        });
         lines.collect()
     }
 

@@ -223,6 +223,7 @@ fn every_finding_has_its_sentence() {
         F::ControlStepDiffers { step: UserText("group emits another row".to_string()) },
         F::StateInField { component: counts, root },
         F::NotRepeatable { component: counts, root },
+        F::RehearsalDiffers { seed: 7 },
         F::ExecutedBeforeRestore { task, root, generation },
         F::OutOfOrder {
             task,
@@ -361,7 +362,6 @@ fn every_finding_has_its_sentence() {
             message: error(),
             seed: 7,
         },
-        F::RehearsalDiffers { seed: 7 },
         F::RowsDiffer {
             sink: Name("publish".to_string()),
             file: Name("counts.jsonl".to_string()),

@@ -24,6 +24,7 @@ use crate::file::{InputFile, Loader};
 mod irregularities;
 mod pace;
 mod sample;
+mod subset;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -36,6 +37,7 @@ pub use pace::keep_pace;
 use sample::Sample;
 pub use sample::measure;
 use sample::reader::SampleReader;
+pub use subset::kept_subset;
 use tables::{TableCsvParser, TopicTable};
 pub use zipf::{Zipf, word};
 

@@ -56,6 +56,7 @@ mod repeatability;
 mod uncommitted;
 mod upgrade;
 mod violations;
+mod wrong_state;
 
 /// Holds the expected state as of the last completed checkpoint.
 #[derive(Clone, Debug)]
@@ -401,12 +402,14 @@ impl Oracle {
         let expected = findings.expected.as_deref_mut().filter(|steps| steps.has_room());
         if let Err(violation) = self.evaluate(checkpoint, history, at, expected) {
             findings.raise(*violation);
+            self.explain_state(checkpoint, findings);
             self.is_disabled = true;
             self.adopt_offsets(checkpoint, history);
             return;
         }
         self.compare_operator_state(checkpoint, history, findings);
         self.compare_keyed_state(checkpoint, history, findings);
+        self.explain_state(checkpoint, findings);
         if let Some(pass) = &mut self.by_partition {
             let covered = |at: usize| self.positions.iter().filter_map(|next| next.get(at)).min();
             pass.run_until(&self.log, &|at| covered(at).copied().unwrap_or(0));

@@ -37,6 +37,7 @@ pub(super) mod checkpoint_files;
 pub(super) mod load;
 pub(super) mod loss_proofs;
 pub(super) mod quiet;
+pub(super) mod repetition;
 pub(super) mod state_tables;
 
 /// Inspection interval while a checkpoint file is damaged or missing.

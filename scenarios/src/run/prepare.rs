@@ -112,6 +112,7 @@ impl Setup {
             scenario.operations = plan.operation_specs();
         }
         let scenario = Arc::new(scenario);
+        log = records::kept_subset(&scenario, log)?;
         for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
             log = service.connector().derive_input(&topology, id, log).map_err(|why| {
                 Diagnostic::new(scenario.origin.source(), format!("`{}`: {why}", service.name))

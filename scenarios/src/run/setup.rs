@@ -116,7 +116,7 @@ pub struct RecordOptions {
     /// The recovery time, which needs a second run without faults. A threshold on the recovery
     /// time implies it.
     pub recovery_time: bool,
-    /// Leaves out the checks that child processes and their rows repeat.
+    /// Leaves out the checks that child processes, their rows and a broken run repeat.
     pub trusts_children: bool,
     /// Leaves out [`Setup::file_digest`], which reads the whole input again. A case needs it.
     pub omits_file_digest: bool,

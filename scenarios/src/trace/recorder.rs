@@ -12,8 +12,8 @@ use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::message::Data;
-use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::detail::ClientMessage;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_cluster::observation::step::{
@@ -27,13 +27,13 @@ use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes, wi
 use super::fingerprints::{add_values, feeds_sink};
 use super::gauges::GaugeSampler;
 use super::{
-    Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, StepOutline, TRACED_FILTERED, TRACED_ROWS,
-    Trace, TraceEntry, TraceEvent, TracedStep, difference, is_join,
+    Concern, Focus, MAX_LATER_RESULTS, StepOutline, TRACED_FILTERED, TRACED_ROWS, Trace,
+    TraceEntry, TraceEvent, TracedStep, difference, is_join,
 };
 
 /// Number of records that are remembered for each key or window of a full trace.
 const RECENT_RECORDS: usize = 7;
-const MAX_ANSWERS: usize = 50_000;
+const MAX_MESSAGES: usize = 100_000;
 
 /// The task that has emitted a tuple, its record, and the fingerprint of its values.
 type TupleId = (TaskId, Root, u64);
@@ -152,7 +152,8 @@ impl TraceRecorder {
                 log: log.clone(),
                 entries,
                 keys: Vec::new(),
-                answers: Vec::new(),
+                messages: Vec::new(),
+                wrong_state: None,
                 full_at,
                 filtered_until: None,
                 is_brief,
@@ -394,14 +395,10 @@ impl TraceRecorder {
         }
     }
 
-    /// Records the reply of a service, if it goes to a sink.
-    pub(crate) fn on_answer(&mut self, at: Stamp, reply: &Arc<Envelope>) {
-        let task = reply.client.task;
-        let is_sink = self.trace.topology.component_of(task).is_sink();
-        if is_sink && !self.trace.is_brief && self.trace.answers.len() < MAX_ANSWERS {
-            let debug_text = format!("{reply:?}");
-            let answer = ServiceAnswer { event: at.event, at: at.time, task, debug_text };
-            self.trace.answers.push(answer);
+    pub(crate) fn on_client_message(&mut self, at: Stamp, message: &ClientMessage) {
+        let is_sink = self.trace.topology.component_of(message.envelope.client.task).is_sink();
+        if is_sink && !self.trace.is_brief && self.trace.messages.len() < MAX_MESSAGES {
+            self.trace.messages.push((at.time, message.clone()));
         }
     }
 
@@ -456,6 +453,7 @@ impl TraceRecorder {
             // The oracle repeats the answers of a host, and so knows no right step of it.
             .filter(|_| !topology.components().iter().any(|component| component.is_hosted()));
         trace.tables.extend(expected.sinks.iter().cloned());
+        trace.wrong_state.clone_from(&expected.wrong_state);
         let feeds_sink = feeds_sink(topology);
         for step in expected.steps.iter().filter(|step| feeds_sink(step.task)) {
             step.emitted.iter().for_each(|(_, values)| add_values(&mut trace.values, values));

@@ -152,6 +152,36 @@ impl<'a> Lineage<'a> {
         self.steps_of_record(root).filter(|at| self.reading(*at).is_some())
     }
 
+    /// Returns the steps of a component that no restore of a checkpoint has undone.
+    pub fn lasting_steps(&self, component: ComponentId) -> Vec<usize> {
+        let (mut steps, mut cuts, mut generations) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+        for (index, entry) in self.trace.entries.iter().enumerate() {
+            match entry.event {
+                TraceEvent::Step(ref step, _)
+                    if self.trace.topology.component_of(step.task).id == component
+                        && generations.get(&step.task) == Some(&step.get().generation) =>
+                {
+                    steps.push((step.task, index));
+                }
+                TraceEvent::Observed(Observation::Cut { task, checkpoint, .. }) => {
+                    cuts.insert((task, Some(checkpoint)), index);
+                }
+                TraceEvent::Observed(Observation::Restored {
+                    task,
+                    generation,
+                    checkpoint,
+                    ..
+                }) if generations.get(&task) < Some(&generation) => {
+                    let cut = cuts.get(&(task, checkpoint));
+                    steps.retain(|(other, index)| *other != task || Some(index) < cut);
+                    generations.insert(task, generation);
+                }
+                _ => {}
+            }
+        }
+        steps.into_iter().map(|(_, index)| index).collect()
+    }
+
     pub fn steps_of_key(&self, component: ComponentId, key: &[Value]) -> Vec<usize> {
         self.key_indices
             .get(&(component, key))

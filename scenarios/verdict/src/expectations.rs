@@ -2,14 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_api::ids::ComponentId;
+use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
 use stormglass_api::value::Value;
+use stormglass_cluster::observation::detail::SavedState;
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
 
 /// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
 pub const STEP_BUDGET: u64 = 160 << 20;
 /// Maximum number of keys of a snapshot whose rows are kept throughout a trace.
 const FEW_KEYS: usize = 64;
+/// Number of later checkpoints after which a snapshot is dropped unchecked.
+const MAX_PENDING_CHECKPOINTS: u32 = 16;
 
 /// Drops the rows of a large snapshot once a quarter of the budget is spent, to leave the rest to
 /// the steps of records.
@@ -53,6 +56,20 @@ pub struct Expectations {
     /// Expected outputs that a finding names by their fingerprints.
     pub outputs: Vec<Vec<Value>>,
     pub sinks: Vec<TableDifference>,
+    /// The snapshots that the oracle has yet to check.
+    pub saved: Vec<SavedState>,
+    pub wrong_state: Option<WrongState>,
+}
+
+/// A key of the first wrong snapshot, with its first wrong cell.
+#[derive(Clone, Debug)]
+pub struct WrongState {
+    pub task: TaskId,
+    pub checkpoint: CheckpointId,
+    pub key: Vec<Value>,
+    pub cell: &'static str,
+    pub expected: Value,
+    pub found: Value,
 }
 
 impl Expectations {
@@ -63,6 +80,11 @@ impl Expectations {
 
     pub fn has_room(&self) -> bool {
         self.bytes < STEP_BUDGET
+    }
+
+    pub fn add_saved(&mut self, state: &SavedState) {
+        self.saved.retain(|old| old.checkpoint.0 + MAX_PENDING_CHECKPOINTS > state.checkpoint.0);
+        self.saved.push(state.clone());
     }
 
     pub fn add_step(&mut self, step: TaskStep) {

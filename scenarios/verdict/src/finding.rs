@@ -411,6 +411,10 @@ findings! {
         "two copies of {component} give different results for {root} with the same state: it \
         depends on the clock, on random numbers, on the order of a hash map, or on memory that \
         copies share; use `now()` and `random()` of its context, and ordered maps",
+    /// A run differs from its rehearsal, or from a repetition.
+    RehearsalDiffers { seed: u64 }:
+        "a job is not deterministic: two runs of seed {seed} differ; look for the system's clock, \
+        random numbers, a `HashMap` or a global variable in its code",
 
     [LegalOrder]
     /// A task executed an input before it had restored its state.
@@ -647,11 +651,6 @@ findings! {
     /// Code of the topology panicked while the end of the run was checked.
     CheckPanicked { check: Name, message: UserText, seed: u64 }:
         "{check} panicked: {message} (seed {seed})",
-    /// A run of jobs that a topic joins differs from its rehearsal.
-    RehearsalDiffers { seed: u64 }:
-        "a job is not deterministic: two runs of seed {seed} differ; look for the system's clock, \
-        random numbers, a `HashMap` or a global variable in its code, or run each job alone with \
-        a crash of a worker, which names the bolt",
 
     [ExpectedRows]
     /// The table of a sink differs from the file of its expected rows.

@@ -13,7 +13,7 @@ use crate::cluster::Cluster;
 use crate::context::Cx;
 use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
-use crate::observation::detail::Detail;
+use crate::observation::detail::{ClientMessage, Detail};
 use crate::services::link::Link;
 
 #[derive(Clone, Copy, Debug)]
@@ -105,8 +105,12 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
         }
     }
 
-    fn request(&self, body: impl MessageBody) -> Message {
-        Message::Service(Envelope::new(self.id, Lane(0), body))
+    fn request(&mut self, body: impl MessageBody) -> Message {
+        let envelope = Envelope::new(self.id, Lane(0), body);
+        if self.cx.is_traced() && !self.id.is_changelog {
+            self.cx.detail(&ClientMessage { envelope: Arc::clone(&envelope), is_request: true });
+        }
+        Message::Service(envelope)
     }
 
     /// Closes the connection to `node`. No further event of it arrives.

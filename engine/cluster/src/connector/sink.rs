@@ -171,7 +171,7 @@ pub enum SinkProgress {
 impl MessageBody for SinkProgress {}
 
 /// Consecutive records of a sink task. Cloning shares the tuples.
-#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SinkBatch {
     /// The tuples, as the task received them.
     pub data: Arc<Data>,
@@ -185,6 +185,12 @@ pub struct SinkBatch {
     pub delivery: Delivery,
     /// Whether the sink is idempotent, and the first field of the tuples is `change`.
     pub has_changes: bool,
+}
+
+impl fmt::Debug for SinkBatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("SinkBatch").field(&Vec::from_iter(self.records())).finish()
+    }
 }
 
 impl MessageBody for SinkBatch {

@@ -1,12 +1,34 @@
 //! Reports for checkers that do not fit into an [`Observation`](super::Observation).
 
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
 use stormglass_api::component::ComponentError;
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
+use stormglass_api::state_table::GroupSnapshot;
 use stormglass_api::time::LateTuple;
 
+use super::step::KeyAndState;
 use crate::message::ClientOperation;
-use crate::message::service::ClientId;
+use crate::message::service::{ClientId, Envelope};
 use crate::model::command::Answer;
+
+/// In a traced run: a request that a task sends to its service, or a reply that it receives.
+#[derive(Clone, Debug)]
+pub struct ClientMessage {
+    pub envelope: Arc<Envelope>,
+    pub is_request: bool,
+}
+
+/// In a traced run: the keyed state in a snapshot.
+#[derive(Clone, Debug)]
+pub struct SavedState {
+    pub task: TaskId,
+    pub checkpoint: CheckpointId,
+    pub groups: Arc<[GroupSnapshot]>,
+    /// The rows that remote state saves in place of groups.
+    pub rows: Vec<KeyAndState>,
+}
 
 /// A report that only checkers read. Details are not part of a run's digest.
 #[derive(Clone, Debug)]

@@ -8,6 +8,7 @@
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::model::checkpoint::BarrierMode;
 use stormglass_cluster::observation::CheckpointStep;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::{Probe, Site};
 
 use super::{Channel, Inputs};
@@ -133,6 +134,11 @@ impl Inputs {
             blocked <= self.aligning.map_or(0, |aligning| aligning.arrived),
             "only a barrier of the current alignment blocks a channel"
         );
+    }
+
+    pub(crate) fn wait(&self) -> Option<Wait> {
+        let from = self.channels.iter().find(|channel| !channel.is_blocked)?.from;
+        Some(Wait::Barrier { checkpoint: self.aligning?.checkpoint, from })
     }
 
     fn unblock(&mut self) {

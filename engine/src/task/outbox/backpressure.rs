@@ -9,6 +9,7 @@ use stormglass_api::ids::TaskId;
 use stormglass_api::tuple::Batch;
 use stormglass_cluster::message::{Data, Message};
 use stormglass_cluster::model::checkpoint::Barrier;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::Probe;
 
 use super::unaligned::add_barrier_age;
@@ -94,6 +95,12 @@ impl Outbox {
     /// Whether back-pressure from a channel or a topic prevents the task from taking input.
     pub(crate) fn is_stalled(&self) -> bool {
         self.awaits_credit() || self.is_topic_full || self.is_firing()
+    }
+
+    pub(crate) fn wait(&self) -> Option<Wait> {
+        let from =
+            self.channels.iter().find(|channel| channel.is_stalled()).map(|channel| channel.to);
+        (self.awaits_credit() || self.is_topic_full).then_some(Wait::Credit { from })
     }
 
     /// Whether any channel is waiting for credit.

@@ -25,6 +25,7 @@ use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::table::TableEvent;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::Probe;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
@@ -263,6 +264,14 @@ impl ConnectorSink {
         if self.pending.iter().any(is_aborted) && env.cx.bug(bugs::ABORTED_WITH_CHECKPOINT) {
             self.pending.retain(|committable| !is_aborted(committable));
         }
+    }
+
+    pub(super) fn wait(&self) -> Option<Wait> {
+        if self.outstanding_flush().is_some() {
+            return Some(Wait::Flush { after: self.flushed });
+        }
+        let checkpoint = self.pending.first()?.checkpoint;
+        Some(Wait::Commit { checkpoint, is_complete: checkpoint <= self.completed })
     }
 
     pub(super) fn is_fully_committed(&self) -> bool {

@@ -73,6 +73,8 @@ impl LifeWriter<'_> {
             listed.extend(self.divergence(divergence));
         } else if let Some(operator) = self.wrong_operator() {
             listed.push(operator);
+        } else if let Some((edge, _)) = self.wrong_edge() {
+            listed.push(edge);
         } else if let Some(sink) = sinks.first() {
             let (sentence, pairs) = (self.origin_of_rows(sink), Vec::new());
             listed.push(Difference { sentence, pairs, ..self.table(sink) });
@@ -81,7 +83,7 @@ impl LifeWriter<'_> {
     }
 
     /// Names the operator that the audit has found to differ from its specification.
-    fn wrong_operator(&self) -> Option<Difference> {
+    pub(super) fn wrong_operator(&self) -> Option<Difference> {
         self.outcome.violations().iter().find_map(|violation| {
             let Finding::OperatorDiffers { task, .. } = &violation.finding else {
                 return None;

@@ -60,6 +60,10 @@ pub struct InputSettings {
     /// source, all records are one word, which suits `topology.vertices`.
     #[setting(default, key = "for", range = MIN_DURATION..)]
     pub lasting: Option<Span>,
+    /// The only records that arrive, by their numbers from 1 in the order of arrival, such as
+    /// [8, "20..25"]. They keep their times and partitions. `shrink` writes this. If empty, all.
+    #[setting(default, not_drawn = "it only leaves records out")]
+    pub keep: Vec<Between<u32>>,
     /// The records of this first part of the input's duration are there when the job starts. Their
     /// latency counts from the start. Only `input` can set it, for all topics. If absent, none.
     #[setting(default, range = MIN_DURATION..)]
@@ -251,6 +255,7 @@ impl InputSettings {
             retention: None,
             shares: Vec::new(),
             lasting: None,
+            keep: Vec::new(),
             backlog: None,
             endless: false,
             medium: None,

@@ -28,6 +28,9 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
             check_range("words.vocabulary", vocabulary, 1..=MAX_VOCABULARY)
         }
         InputSource::Rows { count, .. } => check_range("rows.count", count, 1..=MAX_RECORDS),
+        InputSource::Topic { compacted_until: Some(_), .. } if !input.keep.is_empty() => {
+            invalid("keep", "compaction decides which records remain", "remove it")
+        }
         _ => Ok(()),
     }
 }

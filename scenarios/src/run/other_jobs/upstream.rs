@@ -149,6 +149,7 @@ fn needs_own_input(scenario: &Scenario, topology: &Topology) -> bool {
         || !scenario.cluster.is_kafka(Role::Broker)
         || input.service.is_some()
         || scenario.cluster.brokers > 1
+        || !input.keep.is_empty()
         || input.retention.is_some()
         || scenario.recovery == RecoveryMechanism::Replay
         || !scenario.rescaled_from.is_empty()

@@ -1,7 +1,7 @@
 //! Explanation of why a run failed.
 //!
 //! In reading order: [`lives`] selects the records of a failure and all that happened to them;
-//! [`answers`] adds the replies of the service that should have published them;
+//! [`messages`] adds those between their sink and its service; [`waits`] explains a standstill;
 //! [`chain`] lists the causes in the control plane; [`critical`] finds the faults whose removal or
 //! shift changes the verdict; [`likelihood`] estimates the failure probability along the run by
 //! forking the world; [`state`] shows the state of a process at a given time.
@@ -9,14 +9,15 @@
 //! All of these work by running again. A run is a pure function, so it can be repeated with more
 //! recording, repeated without a fault, or forked in the middle.
 
-pub mod answers;
 pub mod chain;
 pub mod critical;
 pub mod likelihood;
 pub mod lives;
+pub mod messages;
 pub mod state;
 #[cfg(test)]
 mod tests;
+pub mod waits;
 
 use serde::Serialize;
 use stormglass_scenarios::run::{Run, Setup};

@@ -4,7 +4,8 @@
 //! same invariant*. Faults are reduced first: by delta debugging and, if many remain, by dropping
 //! each in several forks of the run. Then come rare events, operations and planted bugs; then
 //! records, machines, tasks and settings. Finally, triggers are simplified and durations and times
-//! are rounded. The passes repeat until none makes progress.
+//! are rounded. The passes repeat until none makes progress. Then they repeat with one more, which
+//! removes records from anywhere in the input.
 //!
 //! If the case has a planted bug and passes without it, each candidate must also pass without it.
 //! This rejects failures with another cause, such as a cluster that is too small for its faults.
@@ -292,10 +293,10 @@ struct Shrinker<'a> {
     search: Search<'a, CandidateRunner<'a>>,
 }
 
-impl Shrinker<'_> {
-    /// Runs all passes repeatedly, until none makes progress or the budget is exhausted.
+type Pass<'a> = (&'static str, fn(&mut Shrinker<'a>));
+
+impl<'a> Shrinker<'a> {
     fn run_passes(&mut self, scenario: &Scenario, outcome: &RunOutcome) {
-        type Pass<'a> = (&'static str, fn(&mut Shrinker<'a>));
         let mut passes: Vec<Pass<'_>> = vec![
             ("faults", Shrinker::shrink_faults),
             ("other futures", Shrinker::replace_faults_with_forks),
@@ -326,9 +327,21 @@ impl Shrinker<'_> {
         }
         self.search.pass = "faults";
         self.guess_faults(outcome);
+        self.repeat(&passes);
+        if !matches!(
+            self.search.failure.reason.invariant,
+            Invariant::Threshold | Invariant::ExpectedRows
+        ) {
+            passes.insert(0, ("single records", Shrinker::remove_records));
+            self.repeat(&passes);
+        }
+    }
+
+    /// Runs passes until none makes progress or the budget is exhausted.
+    fn repeat(&mut self, passes: &[Pass<'a>]) {
         loop {
             let before = self.search.accepted;
-            for (name, pass) in &passes {
+            for (name, pass) in passes {
                 let accepted = self.search.accepted;
                 self.search.pass = name;
                 pass(self);

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use crate::lineage::{DropReason, Lineage};
-use stormglass_api::grouping::java;
 use stormglass_api::ids::{Child, ComponentId, Partition, Root, TaskId};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::{Value, fingerprint};
@@ -93,6 +92,7 @@ pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
         focus.records.extend(named.roots());
         focus.values.extend(named.fingerprints);
     }
+    focus.values.extend(trace.wrong_state.iter().map(|wrong| fingerprint(&wrong.key)));
     let first = outcome.rows.iter().flat_map(|rows| rows.changes.iter().take(TRACED_ROWS));
     focus.values.extend(
         first.filter(|change| change.at > full_at).map(|change| fingerprint(&change.row.values)),
@@ -339,6 +339,12 @@ impl<'a> LifeFinder<'a> {
         self.lives(records, steps, false, None)
     }
 
+    /// Returns the lives of the records behind some steps.
+    pub fn of_steps(&self, steps: &[usize]) -> Lives {
+        let (entries, has_more) = self.around(steps);
+        self.lives(BTreeSet::new(), entries, has_more, None)
+    }
+
     /// Returns the records that were dropped or lost, except late ones.
     pub fn dropped(&self) -> BTreeMap<Root, DropReason> {
         let mut dropped = self.lineage.dropped();
@@ -460,7 +466,8 @@ impl<'a> LifeFinder<'a> {
     /// Returns the lives of the records that a violation is about.
     pub fn of_violation(&self, violation: &Violation) -> Lives {
         let (lineage, trace) = (&self.lineage, self.lineage.trace);
-        let named = Named::of(violation);
+        let mut named = Named::of(violation);
+        named.fingerprints.extend(trace.wrong_state.iter().map(|wrong| fingerprint(&wrong.key)));
         let mut clues = Clues { records: named.records.clone(), ..self.clues_of_divergence() };
         if clues.results.is_empty() {
             self.add_named_steps(violation, &named, &mut clues);
@@ -493,7 +500,7 @@ impl<'a> LifeFinder<'a> {
         lives
     }
 
-    /// Adds the steps of the tuples, the keys and the key group that a violation names.
+    /// Adds the steps of the tuples and the keys that a violation names.
     fn add_named_steps(&self, violation: &Violation, named: &Named, clues: &mut Clues) {
         let trace = self.lineage.trace;
         for &(root, child) in &named.tuples {
@@ -515,18 +522,6 @@ impl<'a> LifeFinder<'a> {
             let observed = self.lineage.observations(Concern::Key(*fingerprint)).iter().rev();
             let earlier = observed.filter(|index| trace.entries[**index].at <= violation.at);
             clues.context.extend(earlier.take(FEW));
-        }
-        if let Finding::KeyGroupDiffers { group, .. } | Finding::KeyGroupMissing { group, .. } =
-            violation.finding
-        {
-            let mut seen = BTreeSet::new();
-            let has_new_key = move |step: &TaskStep| {
-                let Some(key) = &step.key else { return false };
-                is_blamed(trace, violation, step)
-                    && trace.topology.groups().group_of(java::deep_hash_code(key.iter())) == group
-                    && seen.insert(key.clone())
-            };
-            clues.results.extend(steps_before(trace, violation, has_new_key).take(FEW));
         }
     }
 

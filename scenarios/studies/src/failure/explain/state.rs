@@ -97,6 +97,7 @@ impl DebugTree {
         match (self.open, &parts[..]) {
             (None, _) => name,
             (Some('('), [inner]) if self.head == "Some" => inner.clone(),
+            (_, [_id, values]) if self.head == "SinkRecord" => values.clone(),
             (Some('('), [inner]) => format!("{name} {inner}"),
             _ => format!("{name} ({})", parts.join(", ")).trim_start().to_string(),
         }

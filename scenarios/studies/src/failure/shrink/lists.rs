@@ -38,8 +38,18 @@ const PROTECTED_KEYS: [&str; 17] = [
     "cluster.coordinators",
 ];
 /// Keys of each topic that are never removed. An input without its limit may be endless.
-const PROTECTED_TOPIC_KEYS: [&str; 9] =
-    ["rate", "for", "csv", "jsonl", "rows", "generator", "words.count", "topic", "partitions"];
+const PROTECTED_TOPIC_KEYS: [&str; 10] = [
+    "rate",
+    "for",
+    "keep",
+    "csv",
+    "jsonl",
+    "rows",
+    "generator",
+    "words.count",
+    "topic",
+    "partitions",
+];
 /// Tables whose keys depend on each other, and which are therefore removed as a whole.
 const ATOMIC_TABLES: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
 

@@ -3,9 +3,10 @@
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{InputSource, Role, Target};
 use stormglass_format::units::{Drawn, Pick, Quantum, rounded};
+use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::sorted::ascending;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::{Rate, Text as _};
+use stormglass_sim::units::{Between, Rate, Text as _};
 
 use super::{Candidate, Shrinker};
 
@@ -15,6 +16,9 @@ const GAPS: [Span; 5] =
 
 /// The input rate is not lowered for a topic with at most this number of records.
 const FEW_RECORDS: u64 = 20;
+/// Maximum number of parts into which records are split. A failure that needs them all depends on
+/// the amount of input, and each further split would double the runs.
+const MAX_PARTS: usize = 32;
 
 /// One topic of the best candidate's input.
 pub(super) struct Topic {
@@ -23,6 +27,8 @@ pub(super) struct Topic {
     /// Path of the key that sets the number of records.
     count_key: String,
     records: u64,
+    /// Numbers of the records that arrive, as in the key `keep`.
+    kept: Vec<Between<u32>>,
     partitions: u16,
     /// `None` if another scenario publishes the topic.
     rate: Option<Rate>,
@@ -32,6 +38,14 @@ impl Shrinker<'_> {
     /// Reduces the input: ends it earlier, moves faults and operations earlier, and lowers its
     /// rate.
     pub(super) fn shrink_records(&mut self) {
+        // The number of kept records says nothing about the length of the input.
+        if self
+            .topics()
+            .iter()
+            .any(|topic| self.search.best.text.get(&format!("{}.keep", topic.key)).is_some())
+        {
+            return;
+        }
         loop {
             let before = self.search.accepted;
             self.topics().iter().for_each(|topic| self.truncate_topic(topic));
@@ -39,6 +53,30 @@ impl Shrinker<'_> {
             self.topics().iter().for_each(|topic| self.lower_rate(topic));
             if self.search.accepted == before {
                 return;
+            }
+        }
+    }
+
+    /// Removes halves of each topic, then quarters and so on, down to single records. One remains.
+    pub(super) fn remove_records(&mut self) {
+        for topic in self.topics() {
+            let mut kept = ascending(topic.kept.iter().flat_map(|range| range.min..=range.max));
+            let mut size = kept.len();
+            while size > 1 && kept.len() <= MAX_PARTS * size.div_ceil(2) {
+                size = size.div_ceil(2);
+                for start in (0..kept.len()).step_by(size).rev() {
+                    let mut rest = kept.clone();
+                    rest.drain(start..kept.len().min(start + size));
+                    let series = rest.chunk_by(|number, next| number + 1 == *next);
+                    let ranges = Vec::from_iter(
+                        series.map(|all| Between { min: all[0], max: all[all.len() - 1] }),
+                    );
+                    let mut next = self.search.best.clone();
+                    next.text.set(&format!("{}.keep", topic.key), ranges.write());
+                    if !rest.is_empty() && self.search.accept_first(vec![next]).is_some() {
+                        kept = rest;
+                    }
+                }
             }
         }
     }
@@ -201,7 +239,9 @@ impl Shrinker<'_> {
                 let topic_logs = logs.by_ref().take(partitions.into());
                 let records = topic_logs.map(|log| log.origin().len()).sum::<u64>();
                 let scale = input.source.file().map_or(setup.scenario.effective_scale(), |_| 1);
-                Topic { key, count_key, records: records * scale, partitions, rate }
+                let all = Between { min: 1, max: records as u32 };
+                let kept = if input.keep.is_empty() { vec![all] } else { input.keep.clone() };
+                Topic { key, count_key, kept, records: records * scale, partitions, rate }
             })
             .collect()
     }

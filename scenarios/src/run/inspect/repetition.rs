@@ -1,0 +1,41 @@
+//! Repeats a run that differs from the oracle. Both execute the user's code, so the difference says
+//! nothing about the engine or about state unless that code is deterministic.
+
+use stormglass_verdict::finding::{Finding, Invariant, Violation};
+
+use crate::outcome::{RunOutcome, Verdict};
+use crate::run::setup::{RecordOptions, Setup};
+
+/// A single coin that the engine and the oracle each toss goes unnoticed once in 256 times.
+const REPETITIONS: usize = 5;
+
+/// Whether the job can have Rust code of a user. Child processes and hosts have their own checks.
+pub(crate) fn is_checked(setup: &Setup) -> bool {
+    let is_rust =
+        !(setup.topology.is_sql() || setup.scenario.has_programs() || setup.scenario.has_jar());
+    is_rust && setup.bugs.is_empty() && !setup.record.trusts_children
+}
+
+/// Puts a violation of `repeatable` first if the repetitions differ from each other.
+pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
+    use Invariant::{ConsistentCut, LegalOrder, OutputEqualsOracle, StateEqualsOracle};
+    let Verdict::Broken { violations } = &mut outcome.verdict else { return };
+    let first = violations[0].clone();
+    let is_of_oracle = matches!(first.finding, Finding::StateInField { .. })
+        || [StateEqualsOracle, OutputEqualsOracle, LegalOrder, ConsistentCut]
+            .contains(&first.invariant());
+    if !is_of_oracle || !is_checked(setup) {
+        return;
+    }
+    let repeat = || {
+        let record = RecordOptions { trusts_children: true, ..RecordOptions::default() };
+        let again = Setup { record, fail_fast: true, ..setup.clone() }.run();
+        (again.digest, again.violations().to_vec())
+    };
+    let result = repeat();
+    if (1..REPETITIONS).any(|_| repeat() != result) {
+        let finding = Finding::RehearsalDiffers { seed: setup.plan.seed };
+        violations.retain(|other| other.invariant() != Invariant::Repeatable);
+        violations.insert(0, Violation { finding, events: Vec::new(), ..first });
+    }
+}
