@@ -43,3 +43,4 @@ pub mod yaml;
 
 pub use validation::PlanCache;
 pub use validation::sample::{SampleMeter, SampleSize};
+pub use validation::unused_keys::UnusedKeys;

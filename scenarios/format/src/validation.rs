@@ -6,7 +6,7 @@
 //! failure detector), `recovery` (mechanism, barriers, guarantee), `input`, `service`,
 //! `fault` with `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every
 //! combination that a seed may draw) and `topology` (per-component settings). `sample` adds the
-//! keys that input files imply.
+//! keys that input files imply, and `unused_keys` finds those without effect.
 
 use stormglass_cluster::cluster::control::MIN_PERIOD;
 use stormglass_cluster::cluster::control::RestartStrategy;
@@ -45,6 +45,7 @@ mod table;
 mod target;
 mod topology;
 mod trigger;
+pub(crate) mod unused_keys;
 mod vertices;
 mod wire;
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use stormglass_api::state::key_groups::KeyGroups;
 use stormglass_api::topology::Delivery;
 use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
@@ -188,9 +189,15 @@ fn copies(exchange: Exchange, tasks: u16) -> f64 {
 
 /// Splits each part of the state into the rows that change between two checkpoints, and the rest.
 fn state_shape(scenario: &Scenario, vertex: &Vertex, flow: &VertexFlow) -> StateShape {
-    let checkpoint =
-        if scenario.recovery.takes_snapshots() { scenario.checkpoint } else { Default::default() };
-    let interval = checkpoint.interval.max(checkpoint.min_pause).as_secs_f64();
+    let Scenario { checkpoint, recovery, .. } = scenario;
+    let interval = if recovery.takes_checkpoints() {
+        checkpoint.interval.max(checkpoint.min_pause)
+    } else if recovery.takes_snapshots() {
+        checkpoint.interval
+    } else {
+        CheckpointSettings::default().interval
+    };
+    let interval = interval.as_secs_f64();
     let (tasks, parts) = (u64::from(flow.tasks), u64::from(flow.parts));
     let has = |exchange| vertex.inputs.values().any(|input| *input == exchange);
     let allows_keys = |input: &Exchange| matches!(input, Exchange::Hash | Exchange::Broadcast);

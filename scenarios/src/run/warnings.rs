@@ -13,6 +13,7 @@ use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
 use stormglass_flink_rules::{DefectEffect, HazardKind, fine_times_of, flink_defects};
+use stormglass_format::UnusedKeys;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom};
 use stormglass_inputs::rows::NO_ROWS;
@@ -67,6 +68,7 @@ pub(super) fn of_run(
     let setup = &cluster.setup;
     warnings.extend(futile_lookups(&setup.topology));
     warnings.extend(unused_settings(&setup.scenario, &setup.topology));
+    warnings.extend(setup.scenario.unused_keys().into_iter().map(unused_keys));
     warnings.extend(inapplicable_settings(&setup.scenario));
     warnings.extend(unused_kafka_settings(&setup.topology));
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
@@ -314,10 +316,15 @@ fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
     unused.map(|(setting, _)| warning(setting)).collect()
 }
 
+fn unused_keys(UnusedKeys { mut keys, condition }: UnusedKeys) -> Warning {
+    let (setting, mut condition) = (Name(keys.remove(0)), condition.to_string());
+    if !keys.is_empty() {
+        condition += &format!("; nor has `{}`", keys.join("` or `"));
+    }
+    Warning::SettingInapplicable { setting, condition: Name(condition) }
+}
+
 fn inapplicable_settings(scenario: &Scenario) -> impl Iterator<Item = Warning> {
-    const INTERVAL: &str = "checkpoint.interval-during-backlog";
-    let lacks_backlog = scenario.interval_during_backlog().is_none()
-        && scenario.checkpoint.interval_during_backlog.is_some();
     let mut hand_overs = scenario.operations.iter().filter_map(|spec| spec.operation.hand_over());
     let lacks_state = hand_overs.any(|how| {
         how.ignores_unclaimed && matches!(how.from, StartFrom::Offsets | StartFrom::Nothing)
@@ -325,7 +332,6 @@ fn inapplicable_settings(scenario: &Scenario) -> impl Iterator<Item = Warning> {
     let lacks_wait =
         scenario.topology.vertices.iter().any(|(_, it)| it.ordered && it.wait.is_none());
     let settings = [
-        (lacks_backlog, INTERVAL, "`input.backlog` and periodic checkpoints"),
         (lacks_state, "ignore-unclaimed-state", "a start from a savepoint or checkpoint"),
         (lacks_wait, "ordered", "`wait`"),
     ];

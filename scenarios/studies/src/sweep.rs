@@ -99,12 +99,29 @@ pub struct SweepRun {
     pub outcome: RunOutcome,
 }
 
+/// Refuses an axis whose keys act in no cell.
+fn check_effect(axis: &GridAxis, cells: &[Variant]) -> Result<(), Diagnostic> {
+    let mut condition = None;
+    for cell in cells {
+        let unused = cell.scenario.unused_keys();
+        for setting in axis.points.iter().flat_map(|point| &point.settings) {
+            match unused.iter().find(|keys| keys.contains(setting.key())) {
+                Some(keys) => condition = Some(keys.condition),
+                None => return Ok(()),
+            }
+        }
+    }
+    let Some(condition) = condition else { return Ok(()) };
+    let message = format!("`{}` has no effect without {condition}", axis.name);
+    Err(Diagnostic::new("", message).help("vary another key"))
+}
+
 impl Sweep {
     /// Creates a sweep by applying the settings of each cell to `base`.
     ///
     /// # Errors
-    /// If the settings of a cell are invalid, the sweep has more than 2^64 runs, or the scenario
-    /// was built in Rust.
+    /// If the settings of a cell are invalid, an axis has no effect, the sweep has more than 2^64
+    /// runs, or the scenario was built in Rust.
     pub fn new(base: &Scenario, grid: Grid, seeds: Range<u64>) -> Result<Sweep, Diagnostic> {
         if base.origin.document().is_none() {
             let message = "a scenario built in Rust has no keys to vary";
@@ -119,6 +136,7 @@ impl Sweep {
             let scenario = base.set_all(&grid.settings(cell))?;
             cells.push(Variant::new(&grid.labels(cell).join(", "), scenario, base));
         }
+        grid.axes.iter().try_for_each(|axis| check_effect(axis, &cells))?;
         Ok(Sweep { grid, cells, reference: None, bugs: Vec::new(), seeds, recovery_time: true })
     }
 

@@ -1,0 +1,117 @@
+//! Keys that the user has set, and that do nothing under the other settings.
+//!
+//! They are no errors, because one scenario serves all mechanisms. A run warns of them, and a sweep
+//! refuses to vary them. The test `recovery::keys` compares the rules with runs.
+
+use crate::scenario::{DetectorKind, Guarantee, Medium, RecoveryMechanism, Scenario, StateBackend};
+
+/// Keys or tables that act only under a condition that the scenario does not meet.
+#[derive(Clone, Debug)]
+pub struct UnusedKeys {
+    /// Never empty.
+    pub keys: Vec<String>,
+    /// Completes "has no effect without".
+    pub condition: &'static str,
+}
+
+impl UnusedKeys {
+    /// Whether a key is one of these, or lies in one of them.
+    pub fn contains(&self, key: &str) -> bool {
+        let mut rests = self.keys.iter().filter_map(|own| key.strip_prefix(own.as_str()));
+        rests.any(|rest| rest.is_empty() || rest.starts_with('.'))
+    }
+}
+
+impl Scenario {
+    /// Returns the written keys that have no effect. There are none if seeds choose the job or its
+    /// mechanism, because a key then serves other seeds.
+    pub fn unused_keys(&self) -> Vec<UnusedKeys> {
+        let is_drawn = ["job", "recovery"].iter().any(|choice| self.drew.contains_key(*choice));
+        if is_drawn || !self.draws.is_empty() {
+            return Vec::new();
+        }
+        let mut unused = Vec::new();
+        self.visit_key_rules(&mut |is_met, condition, patterns| {
+            if is_met {
+                return;
+            }
+            let mut keys = Vec::new();
+            for pattern in patterns.split_whitespace() {
+                match pattern.strip_prefix("VERTEX.") {
+                    Some(key) => {
+                        let names = self.topology.vertices.keys();
+                        keys.extend(names.map(|name| format!("topology.vertices.{name}.{key}")));
+                    }
+                    None => keys.push(pattern.to_string()),
+                }
+            }
+            keys.retain(|key| self.origin.has_key(key) && self.origin.as_written().has_key(key));
+            if !keys.is_empty() {
+                unused.push(UnusedKeys { keys, condition });
+            }
+        });
+        unused
+    }
+
+    /// Passes each rule: whether its condition is met, that condition, and the keys that need it.
+    fn visit_key_rules(&self, rule: &mut dyn FnMut(bool, &'static str, &str)) {
+        let Scenario { recovery, cluster, state, .. } = self;
+        let (has_barriers, has_topics) = (recovery.takes_checkpoints(), recovery.uses_changelogs());
+        let has_files = recovery.takes_snapshots() && state.backend != StateBackend::Memory
+            || self.topic_in(Medium::StoredFiles).is_some();
+        rule(
+            recovery.takes_snapshots(),
+            "checkpoints, micro-batches or stateful bolts",
+            "checkpoint.interval checkpoint.adaptive checkpoint.retained checkpoint.retries \
+             state.max-files topology.snapshot-cpu VERTEX.snapshot-cpu",
+        );
+        rule(
+            has_barriers,
+            "checkpoints or micro-batches",
+            "checkpoint.timeout checkpoint.min-pause checkpoint.max-concurrent \
+             checkpoint.tolerated-failures",
+        );
+        rule(
+            self.interval_during_backlog().is_some(),
+            "`input.backlog` and periodic checkpoints",
+            "checkpoint.interval-during-backlog",
+        );
+        rule(
+            recovery.takes_snapshots() || has_topics,
+            "a recovery mechanism that saves state",
+            "cluster.restore-bandwidth",
+        );
+        rule(
+            has_barriers || *recovery == RecoveryMechanism::Changelog,
+            "transactions that stay open",
+            "sink.transaction-timeout",
+        );
+        rule(
+            (*recovery, self.guarantee) != (RecoveryMechanism::Acking, Guarantee::AtMostOnce),
+            "acks, which at-most-once lacks",
+            "acking",
+        );
+        rule(
+            !has_topics,
+            "channels: these tasks send through topics",
+            "flow.flush flow.buffers VERTEX.record-size",
+        );
+        rule(has_files, "files in the stores", "store.objects store.lost-after");
+        rule(has_files || has_topics, "files or changelogs", "store.packet");
+        // `import flink` writes the changes of any job, for `advise`.
+        let writes_changes = state.incremental
+            || !matches!(state.backend, StateBackend::Memory | StateBackend::File)
+            || self.origin.has_flink_profile();
+        rule(
+            recovery.takes_snapshots() && writes_changes,
+            "incremental checkpoints",
+            "VERTEX.changes",
+        );
+        let has_phi = cluster.detector == DetectorKind::Phi;
+        rule(has_phi, "the detector \"phi\"", "cluster.phi-threshold");
+        rule(!has_phi, "the detector \"fixed\"", "cluster.heartbeat-timeout");
+        rule(cluster.zones > 1, "several `cluster.zones`", "network.between-zones");
+        let debloats = self.flow.buffers.is_some_and(|buffers| buffers.debloat);
+        rule(debloats, "`debloat`", "flow.buffers.debloat-target");
+    }
+}
