@@ -91,6 +91,13 @@ impl Coordinator {
         self.log.replica.membership()
     }
 
+    /// Returns the number of checkpoints in progress, if this coordinator leads a running job.
+    pub fn open_checkpoints(&self) -> Option<usize> {
+        let (job, leader) = self.leading.as_deref()?;
+        (job.stage == decide::Stage::Running)
+            .then(|| leader.recovery.open_checkpoints(self.metadata()))
+    }
+
     /// Whether no failover, rebalance, checkpoint or repair is in progress.
     pub(crate) fn is_idle(&self) -> bool {
         self.leading.as_deref().is_none_or(|(job, leader)| leader.is_idle(job))

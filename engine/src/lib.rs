@@ -39,6 +39,8 @@ pub mod acker;
 pub mod checkpoint_store;
 pub mod clients;
 pub mod coordinator;
+#[doc(hidden)]
+pub mod identity_bugs;
 pub mod node;
 pub mod recovery;
 pub mod state_backend;

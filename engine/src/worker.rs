@@ -13,6 +13,7 @@ use stormglass_api::ids::{Addressee, Attempt, Generation, TaskId};
 use stormglass_api::time::source_watermarks::{AlignedPartition, PartitionTime};
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::cluster::regions::FailoverRegions;
 use stormglass_cluster::cluster::{Cluster, ReplacementSettings};
 use stormglass_cluster::connector::client::{ClientEvent, ClientLinks};
 use stormglass_cluster::context::Cx;
@@ -67,6 +68,15 @@ pub struct PendingTrees {
     pub trees: u64,
     /// Number of ticks of the message timeout that the task has handled in its generation.
     pub ticks: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct TaskStatus {
+    pub task: TaskId,
+    pub generation: Generation,
+    pub lane: Lane,
+    pub is_running: bool,
+    pub is_blocked: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -235,6 +245,28 @@ impl Worker {
                 task.waits(&self.cluster.recovery)
             })
         })
+    }
+
+    pub fn task_statuses(&self) -> impl Iterator<Item = TaskStatus> {
+        self.regions.iter().flat_map(move |region| {
+            region.tasks.iter().map(move |Task { runtime, .. }| TaskStatus {
+                task: runtime.id,
+                generation: region.generation,
+                lane: region.assignment.lane_of(runtime.id),
+                is_running: region.is_running && runtime.is_ready() && !self.is_shut_down,
+                is_blocked: runtime.is_blocked(),
+            })
+        })
+    }
+
+    pub fn failover_regions(&self) -> &FailoverRegions {
+        &self.cluster.regions
+    }
+
+    /// Returns the size of the rows that have a declared size, or 0 after a shutdown.
+    pub fn declared_state_bytes(&self) -> u64 {
+        let held = self.bolt_states().filter(|_| !self.is_shut_down);
+        held.map(|(task, states)| states.declared_bytes(task, &self.cluster)).sum()
     }
 
     /// Estimates the real memory in bytes of the tasks' state. Scans all of that state.

@@ -6,6 +6,7 @@ use stormglass_flink_host::chain::job_of;
 use stormglass_format::plan::PlannedOperation;
 use stormglass_format::scenario::Guarantee;
 use stormglass_reference::epochs::ReopenedWindow;
+use stormglass_scenarios::outcome::account::TimeUse;
 use stormglass_scenarios::outcome::{
     BOTTLENECK_PPM, Cause, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts, FaultOutcome,
     LateRecord, Quantiles, RunOutcome, Unjudged, Verdict,
@@ -67,6 +68,7 @@ impl Report<'_> {
         let has_run = self.has_run();
         join_sections([
             self.headline() + &self.run_line(),
+            self.broken_identities(),
             self.last_output_section(),
             self.loss_evidence_section(),
             self.script_section(),
@@ -80,6 +82,7 @@ impl Report<'_> {
             self.labelled_section("Checks", &self.check_lines()),
             if has_run { rows::preview(self) } else { String::new() },
             if has_run { self.components_section() } else { String::new() },
+            if has_run { self.time_section() } else { String::new() },
             if has_run { sparklines::page(self) } else { String::new() },
             if self.show_timeline { timeline::page(self) } else { String::new() },
             if self.outcome.violations().is_empty() { String::new() } else { failure::page(self) },
@@ -385,9 +388,6 @@ impl Report<'_> {
             );
         }
         self.add_checkpoints(&mut line);
-        if self.outcome.useful_work.ppm >= BOTTLENECK_PPM {
-            line("useful work", self.useful_work());
-        }
         self.bottleneck().into_iter().for_each(|text| line("bottleneck", text));
         for (index, error) in self.outcome.errors.iter().enumerate() {
             let label = if index == 0 { "errors" } else { "" };
@@ -426,7 +426,8 @@ impl Report<'_> {
         let facts = &self.outcome.checkpoints;
         let reasons = facts.aborted.iter().map(|(why, n)| format!("{} {}", count(*n), why.name()));
         let reasons = words::unless_empty(" (", &Vec::from_iter(reasons).join(", "), ")");
-        let aborted = format!("{} aborted{reasons}", count(facts.aborted.values().sum()));
+        let open = if facts.open > 0 { format!(", {} open", facts.open) } else { String::new() };
+        let aborted = format!("{} aborted{reasons}{open}", count(facts.aborted.values().sum()));
         let completed = format!("{} of {}", count(facts.completed), count(facts.triggered));
         let size = words::bytes(facts.last_bytes);
         let off =
@@ -479,15 +480,29 @@ impl Report<'_> {
         }
     }
 
-    fn useful_work(&self) -> String {
-        let work = &self.outcome.useful_work;
-        format!(
-            "{} spent {}% of its time on new records while faults were active ({} of {})",
-            self.names().title(&work.component),
-            words::thousandths(work.ppm / 10),
-            words::span(work.useful),
-            words::span(work.available)
-        )
+    fn time_section(&self) -> String {
+        let time = &self.outcome.time;
+        let uses = ["new work", "repeated", "snapshots", "waiting", "down", "idle"];
+        let mut table = Table::default().texts(&["name"]).numbers(&uses).numbers(&["overhead"]);
+        for facts in &time.components {
+            let shares = TimeUse::ALL.iter().map(|usage| facts.all.ppm(*usage));
+            let shares = shares.chain([facts.all.overhead_ppm()]);
+            let cells = shares.map(|ppm| words::percent(ppm, 1_000_000));
+            table.row([facts.component.clone()].into_iter().chain(cells));
+        }
+        let (from, until) = (words::instant(time.from), words::instant(time.until));
+        self.table_section(&format!("Time of tasks, from {from} to {until}"), &table)
+    }
+
+    fn broken_identities(&self) -> String {
+        let names =
+            Vec::from_iter(self.outcome.broken_identities.keys().map(|broken| broken.name()));
+        if names.is_empty() {
+            return String::new();
+        }
+        let text =
+            "measurements of this run disagree, which is a bug of Stormglass, not of the job";
+        self.terminal.line("warning", &format!("{text}: {}", names.join(", ")))
     }
 
     fn published(&self) -> String {

@@ -8,6 +8,7 @@ use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::detail::TimeSpent;
 use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_cluster::quiet::QuietSkip;
@@ -22,18 +23,23 @@ use stormglass_sim::watch::Stamp;
 use stormglass_verdict::pending::{Obstacle, StalledActivity};
 
 use crate::checkers::checker::RunDescription;
+use crate::outcome::account::Identity;
 use crate::outcome::{CheckpointFacts, ComponentFacts, FlowFacts, IntervalFact};
 use crate::protocol_state::ProtocolTracker;
 use crate::protocol_state::generations::GenerationTracker;
 use crate::protocol_state::retention::Retention;
 
+mod account;
 mod backlog;
 mod detection;
 pub(crate) mod event_times;
+mod first_outputs;
 mod histogram;
 mod initial_backlog;
 mod leaders;
 mod load;
+mod moved_state;
+mod progress;
 pub(crate) mod recorder;
 mod recovery;
 mod restarts;
@@ -41,20 +47,22 @@ pub(crate) mod series;
 #[cfg(test)]
 mod tests;
 mod timeliness;
-mod useful_work;
 pub(crate) mod utilization;
 
+use account::Accountant;
 use backlog::BacklogTracker;
 use detection::DetectionMetrics;
+use first_outputs::FirstOutputs;
 pub(crate) use histogram::Histogram;
 use leaders::LeaderMetrics;
 pub(crate) use load::LoadSampler;
+use moved_state::MovedState;
+use progress::ProgressTracker;
 use recorder::HistoryRecorder;
 pub(crate) use recovery::{ActiveFault, FaultHistory};
 pub(crate) use restarts::InjectedFault;
 use restarts::{RestartTracker, SourceOffsets};
 pub(crate) use timeliness::{Baseline, RecoveryMeasurement, Timeliness};
-use useful_work::WorkTracker;
 
 /// Time without progress after which an activity counts as stalled.
 const STALL_THRESHOLD: Span = Span::secs(10);
@@ -107,12 +115,18 @@ pub(crate) struct Metrics {
     pub(crate) catch_up: Option<initial_backlog::InitialCatchUp>,
     /// Last time at which a record was read for the first time.
     last_new_read: Instant,
-    pub(crate) useful: WorkTracker,
+    pub(crate) work: ProgressTracker,
+    pub(crate) account: Accountant,
+    pub(crate) moved_state: MovedState,
+    first_outputs: FirstOutputs,
+    pub(crate) broken_identities: SortedMap<Identity, u64>,
     latency: Histogram,
     checkpoint_time: Histogram,
     last_checkpoint_time: Span,
     empty_checkpoint_time: Span,
-    checkpoints: CheckpointFacts,
+    pub(crate) checkpoints: CheckpointFacts,
+    /// The checkpoints in progress.
+    open: SortedSet<CheckpointId>,
     last_trigger: Instant,
     /// Number of checkpoint aborts since the last completed checkpoint, by reason.
     aborted: SortedMap<AbortReason, u64>,
@@ -176,7 +190,12 @@ impl Metrics {
                 .with_calls(&topology),
             catch_up: run.scenario.input.backlog.map(|_| initial_backlog::InitialCatchUp::new(run)),
             last_new_read: Instant::ZERO,
-            useful: WorkTracker::new(&topology, fault_phase),
+            work: ProgressTracker::new(&topology),
+            account: Accountant::new(run, fault_phase),
+            moved_state: MovedState::new(&run.scenario, topology.tasks()),
+            first_outputs: FirstOutputs::new(&topology, log.partitions.len()),
+            broken_identities: SortedMap::new(),
+            open: SortedSet::new(),
             latency: Histogram::default(),
             checkpoint_time: Histogram::default(),
             last_checkpoint_time: Span::ZERO,
@@ -198,11 +217,33 @@ impl Metrics {
         }
     }
 
+    #[inline]
+    pub(crate) fn check(&mut self, identity: Identity, holds: bool, now: Instant) {
+        if !holds {
+            self.broken_identities.entry(identity).or_insert(now.nanos());
+        }
+    }
+
+    #[inline]
+    pub(crate) fn on_time_spent(
+        &mut self,
+        at: Stamp,
+        spent: &TimeSpent,
+        generations: &GenerationTracker,
+    ) {
+        let TimeSpent { task, generation, on, time } = *spent;
+        if generations.is_assigned(task, generation, at.node) {
+            self.account.on_spent(at.time, task, on, time);
+            let is_loaded = at.time >= self.moved_state.loaded_at[task.index()];
+            self.check(Identity::MovedStateTakesTime, is_loaded, at.time);
+        }
+    }
+
     /// Handles the [`Observation::Executed`] of all inputs of one batch. This is the hot path.
     #[inline]
     pub(crate) fn on_executed(
         &mut self,
-        now: Instant,
+        at: Stamp,
         batch: &[Observation],
         generations: &GenerationTracker,
     ) {
@@ -210,11 +251,16 @@ impl Metrics {
         else {
             return;
         };
-        let inputs = batch.len() as u64;
+        let (now, inputs) = (at.time, batch.len() as u64);
         let is_current = generations.is_current(task, generation);
         if is_current {
             // Executions of older generations have no effect.
-            self.useful.on_executed(task, inputs);
+            self.work.on_executed(task, inputs);
+            if !self.account.mechanism.takes_checkpoints()
+                && generations.worker(task) == Some(at.node)
+            {
+                self.find_repeated_work(batch);
+            }
             if let Some(arrival) = self.arrival(root) {
                 self.backlog.on_executed(now, task, arrival);
                 for catch_up in self.catch_up.iter_mut().chain(&mut self.after_upgrade) {
@@ -248,6 +294,18 @@ impl Metrics {
             let more = after.iter().enumerate().take_while(is_consecutive).count();
             self.on_records_read(now, task, first, more as u64 + 1, is_current);
             rest = &after[more..];
+        }
+    }
+
+    #[inline(never)]
+    fn find_repeated_work(&mut self, batch: &[Observation]) {
+        for observation in batch {
+            if let Observation::Executed { task, from, root, child, .. } = *observation
+                && (from != Sender::BROKER || child == Child::ROOT)
+                && self.arrival(root).is_some()
+            {
+                self.account.on_executed(task, root);
+            }
         }
     }
 
@@ -352,8 +410,22 @@ impl Metrics {
         });
         if let Some(timeliness) = self.timeliness.as_mut().filter(|_| !roots.is_empty()) {
             let oldest = (!arrivals.is_empty()).then_some(oldest);
-            let last_failure = self.restarts.last_failure_time();
-            timeliness.on_visible(now, sink, is_transaction, oldest, last_failure);
+            // Outside of transactions, a restart repeats outputs that were on time before.
+            let mut not_before = self.restarts.last_failure_time().filter(|_| !is_transaction);
+            if let Some(arrival) = oldest {
+                let is_first = is_transaction || self.first_outputs.insert(sink, roots[0], arrival);
+                if is_first {
+                    timeliness.on_first_output(now, sink, arrival);
+                }
+                if !timeliness.cuts_delays_short {
+                    if is_first {
+                        not_before = None;
+                    } else if self.first_outputs.failed.contains(&roots[0]) {
+                        not_before = self.restarts.first_failure_time(arrival);
+                    }
+                }
+            }
+            timeliness.on_visible(now, sink, is_transaction, oldest, not_before);
         }
     }
 
@@ -372,7 +444,8 @@ impl Metrics {
             | Observation::CheckpointAcked { .. }
             | Observation::Accepted { .. } => {}
             Observation::Cut { .. } => {
-                self.useful.on_observation(observation, &protocols.generations)
+                self.work.on_observation(observation, &protocols.generations);
+                self.account.on_observation(at, observation, &protocols.generations);
             }
             Observation::Position { task, checkpoint, next, .. } => {
                 let index = self.offset_index(task, next);
@@ -403,6 +476,12 @@ impl Metrics {
                 self.positions[index] = self.positions[index].max(next.offset());
                 self.lag = None;
             }
+            Observation::Acking(AckingEvent::Failed { root, .. }) => {
+                self.first_outputs.failed.insert(root);
+            }
+            Observation::Acking(AckingEvent::Acked { root, .. }) => {
+                self.first_outputs.failed.remove(&root);
+            }
             Observation::Acking(AckingEvent::Continued { task, .. }) => {
                 self.on_task_continued(task)
             }
@@ -420,11 +499,13 @@ impl Metrics {
                     self.on_task_continued(task);
                 }
             }
-            Observation::CheckpointTriggered { .. } => {
+            Observation::CheckpointTriggered { checkpoint, .. } => {
+                self.open.insert(checkpoint);
                 self.checkpoints.triggered += 1;
                 self.last_trigger = now;
             }
             Observation::CheckpointCompleted { checkpoint, kind, bytes, .. } => {
+                self.open.remove(&checkpoint);
                 self.checkpoints.completed += 1;
                 (self.aborted, self.suspicions, self.restarted) = Default::default();
                 self.checkpoints.savepoints += u64::from(kind.is_savepoint());
@@ -448,7 +529,10 @@ impl Metrics {
             }
             Observation::CheckpointAborted { checkpoint, reason, .. } => {
                 self.pending_offsets.remove(&checkpoint);
-                *self.checkpoints.aborted.entry(reason).or_default() += 1;
+                // A deposed leader, or a rollback that fails, reports an abort again.
+                if self.open.remove(&checkpoint) {
+                    *self.checkpoints.aborted.entry(reason).or_default() += 1;
+                }
                 *self.aborted.entry(reason).or_default() += 1;
             }
             Observation::Suspected { reason, .. } => _ = self.suspicions.insert(reason),
@@ -460,11 +544,39 @@ impl Metrics {
         if let Some(recorder) = &mut self.recorder {
             recorder.on_observation(at, observation);
         }
-        self.useful.on_observation(observation, &protocols.generations);
+        self.work.on_observation(observation, &protocols.generations);
+        self.account.on_observation(at, observation, &protocols.generations);
         let offsets = SourceOffsets { highest: &self.max_offsets, current: &self.positions };
         self.restarts.on_observation(at, observation, &protocols.generations, offsets);
         self.leaders.on_observation(at, observation, &protocols.leadership);
         self.detection.on_observation(at, observation);
+    }
+
+    /// Aborts the open checkpoints that can no longer complete after an observation. A new leader
+    /// has applied all completions of earlier ones.
+    pub(crate) fn abort_orphans(
+        &mut self,
+        at: Stamp,
+        observation: &Observation,
+        protocols: &mut ProtocolTracker,
+    ) {
+        use Observation::{CheckpointTriggered, Granted, Killed, Leads, Stopped};
+        let is_leader = protocols.leadership.leader == Some(at.node);
+        let (reason, orphans) = match *observation {
+            Leads { .. } if is_leader => (AbortReason::LeaderLost, self.open.to_vec()),
+            CheckpointTriggered { checkpoint, .. } if !is_leader => {
+                (AbortReason::LeaderLost, vec![checkpoint])
+            }
+            Granted { .. } | Stopped { .. } | Killed { .. } => {
+                (AbortReason::Superseded, self.open.to_vec())
+            }
+            _ => return,
+        };
+        for checkpoint in orphans {
+            self.open.remove(&checkpoint);
+            *self.checkpoints.aborted.entry(reason).or_default() += 1;
+            protocols.checkpoints.record_abort(at.time, checkpoint, reason);
+        }
     }
 
     /// Starts from the source offsets of a savepoint.
@@ -480,6 +592,7 @@ impl Metrics {
 
     /// Continues the measurements of the deployment before.
     pub(crate) fn succeed(&mut self, old: Metrics, now: Instant) {
+        self.account.period.min = self.account.period.min.max(now);
         self.after_upgrade.iter_mut().for_each(|catch_up| catch_up.start_at(now));
         let (furthest, partitions) = (Vec::from_iter(old.furthest_offsets()), self.arrived.len());
         for (spout, offsets) in
@@ -493,6 +606,9 @@ impl Metrics {
         for (sink, outputs) in old.published() {
             let Some(sink) = self.topology.find(&sink) else { continue };
             self.published[usize::from(sink.id.0)] = outputs;
+            if let Some(before) = old.topology.find(&sink.name) {
+                self.first_outputs.inherit(sink.id, &old.first_outputs, before.id);
+            }
         }
         self.initial_offset_sum = self.start_offsets.iter().sum();
         self.leaders.terms = old.leaders.terms;
@@ -501,6 +617,7 @@ impl Metrics {
         (self.latency, self.max_lag, self.catch_up) = (old.latency, old.max_lag, old.catch_up);
         (self.lag_samples, self.normal_lag) = (old.lag_samples, old.normal_lag);
         (self.checkpoints, self.checkpoint_time) = (old.checkpoints, old.checkpoint_time);
+        (self.open, self.broken_identities) = (old.open, old.broken_identities);
         (self.recorder, self.timeliness) = (old.recorder, old.timeliness);
         let components = self.topology.components().len();
         self.timeliness.iter_mut().for_each(|timeliness| timeliness.grow_to(components));
@@ -569,7 +686,6 @@ impl Metrics {
         });
         self.lag = Some(lag);
         self.max_lag = self.max_lag.max(lag);
-        self.useful.on_sample(now);
         if let Some(recorder) = &mut self.recorder {
             recorder.on_sample(now, self.arrived.iter().sum(), lag);
         }
@@ -602,7 +718,6 @@ impl Metrics {
         let samples = self.faults_start.since(now).min(skip.length).as_nanos()
             / series::SAMPLE_INTERVAL.as_nanos();
         *self.lag_samples.entry(self.lag.unwrap_or(0)).or_default() += samples.saturating_sub(1);
-        self.useful.on_skip(now + skip.length);
     }
 
     /// Counts the records that have arrived since the last sample.
@@ -630,7 +745,7 @@ impl Metrics {
 
     pub(crate) fn checkpoint_facts(&self) -> CheckpointFacts {
         let duration = self.checkpoint_time.quantiles();
-        CheckpointFacts { duration, ..self.checkpoints.clone() }
+        CheckpointFacts { duration, open: self.open.len() as u64, ..self.checkpoints.clone() }
     }
 
     /// Returns the index of a record's partition in the lists by spout and partition.
@@ -649,12 +764,12 @@ impl Metrics {
     pub(crate) fn progress(&self, acking: bool) -> u64 {
         match acking {
             true => self.max_offsets.iter().chain(&self.committed).sum(),
-            false => self.useful.progress().iter().sum(),
+            false => self.work.progress().iter().sum(),
         }
     }
 
     pub(crate) fn component_facts(&self, load: &LoadSampler) -> Vec<ComponentFacts> {
-        load.facts(first_arrival(&self.log), &self.useful)
+        load.facts(first_arrival(&self.log), &self.work)
     }
 
     /// Diagnoses why no checkpoint has completed recently. Checks, in order: an uncommitted

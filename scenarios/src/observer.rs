@@ -9,7 +9,7 @@ use stormglass_api::operators::audit::AuditEvent;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::acking::AckingEvent;
-use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::detail::{Detail, StateLoaded};
 use stormglass_cluster::observation::files::FileEvent;
 use stormglass_cluster::observation::hdfs::GrowingFileEvent;
 use stormglass_cluster::observation::input::InputEvent;
@@ -571,6 +571,11 @@ impl Watcher<Node> for RunObserver {
         if self.is_judging && self.submitted.is_empty() && detail.is::<AuditEvent>() {
             return self.checkers.on_report(at.time, at.node, detail);
         }
+        if let Some(spent) = detail.downcast_ref()
+            && self.submitted_observer(at.node).is_none()
+        {
+            return self.metrics.on_time_spent(at, spent, &self.protocols.generations);
+        }
         if self.submitted_observer(at.node).is_none()
             && let Some(trace) = &mut self.trace
             && let Some(steps) = detail.downcast_ref()
@@ -597,6 +602,10 @@ impl Watcher<Node> for RunObserver {
             (&mut self.trace, detail.downcast_ref())
         {
             trace.on_error(at, *task, &error.0);
+        }
+        if let Some(&StateLoaded { task, bytes }) = detail.downcast_ref() {
+            let generations = &self.protocols.generations;
+            return self.metrics.moved_state.on_restored(at.node, task, bytes, generations);
         }
         match detail.downcast_ref() {
             _ if !self.is_judging => {}
@@ -658,7 +667,7 @@ impl RunObserver {
     fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
         if self.is_judging {
             self.checkers.on_executed(at.time, at.node, batch);
-            self.metrics.on_executed(at.time, batch, &self.protocols.generations);
+            self.metrics.on_executed(at, batch, &self.protocols.generations);
         }
         if let Some(Observation::Executed { task, root, .. }) = batch.last() {
             self.last_executed = Some((*task, *root, at.event));
@@ -745,6 +754,7 @@ impl RunObserver {
         self.activity.on_observation(at.time, observation);
         if self.is_judging {
             self.metrics.on_observation(at, observation, &self.protocols);
+            self.metrics.abort_orphans(at, observation, &mut self.protocols);
         }
         self.record_control_event(at, observation);
         let mut may_enter_phase = false;

@@ -29,11 +29,13 @@ use stormglass_verdict::finding::{
 };
 use stormglass_verdict::pending::UnfinishedRun;
 
+use crate::outcome::account::{Identity, TimeAccount};
 use crate::outcome::recording::RunHistory;
 use crate::outcome::results::{Deviation, ResultFacts};
 use crate::outcome::rows::SinkRows;
 use crate::trace::Trace;
 
+pub mod account;
 pub mod audit;
 mod no_checkpoints;
 pub(crate) mod overload;
@@ -108,8 +110,10 @@ pub struct RunOutcome {
     pub resources: ResourceFacts,
     #[serde(skip_serializing_if = "QuietFacts::is_empty")]
     pub quiet: QuietFacts,
-    /// Share of useful work in the busiest component.
-    pub useful_work: UsefulWork,
+    pub time: TimeAccount,
+    /// Defects of the simulator, each with the time in nanoseconds at which it was first seen.
+    #[serde(skip_serializing_if = "SortedMap::is_empty")]
+    pub broken_identities: SortedMap<Identity, u64>,
     /// Load of each component, in name order.
     pub components: Vec<ComponentFacts>,
     /// Records on which a spout or bolt returned an error, the most frequent first.
@@ -490,6 +494,8 @@ pub struct CheckpointFacts {
     pub restored: u64,
     #[serde(serialize_with = "aborted")]
     pub aborted: SortedMap<AbortReason, u64>,
+    /// Number of checkpoints that were in progress when the run ended.
+    pub open: u64,
     /// Time from trigger to completion.
     pub duration: Quantiles,
     /// Logical size of the last completed checkpoint, in bytes.
@@ -526,23 +532,6 @@ pub struct IntervalFact {
     /// New time between two triggers.
     #[serde(rename = "interval_ns", serialize_with = "span")]
     pub interval: Span,
-}
-
-/// Useful work of one component during the fault phase: the share of the available time that is
-/// spent on inputs for the first time. The rest goes to snapshots, replay, downtime and waiting for
-/// input.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct UsefulWork {
-    /// The component that has the largest share.
-    pub component: String,
-    /// Time spent on inputs for the first time, with CPU or calls.
-    #[serde(rename = "useful_ns", serialize_with = "span")]
-    pub useful: Span,
-    /// Available time: the duration of the fault phase for each task.
-    #[serde(rename = "available_ns", serialize_with = "span")]
-    pub available: Span,
-    /// The share, in millionths.
-    pub ppm: u64,
 }
 
 /// A record on which a spout or bolt returned an error.

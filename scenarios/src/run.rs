@@ -510,6 +510,10 @@ impl Run {
             self.first.hand_over(outcome);
             outcome = self.cut_short(None);
         }
+        if self.first.cluster.setup.record.asserts_identities && outcome.bugs.is_empty() {
+            let RunOutcome { scenario, seed, broken_identities: broken, .. } = &outcome;
+            assert!(broken.is_empty(), "{scenario} breaks identities with seed {seed}: {broken:?}");
+        }
         if let Some(origin) = &self.origin {
             repetition::check(origin, &mut outcome);
         }

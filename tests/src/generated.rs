@@ -147,7 +147,9 @@ impl fmt::Display for JobCounts {
 /// # Errors
 /// If an override is invalid.
 pub fn setup_of(job: &GeneratedJob, settings: &[&str]) -> Result<Setup, Diagnostic> {
-    Setup::new(&Arc::new(job.scenario(settings)?), &Registry::default(), &catalog::file, job.seed)
+    let scenario = Arc::new(job.scenario(settings)?);
+    let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, job.seed)?;
+    Ok(setup.recording(|record| record.asserts_identities = true))
 }
 
 /// Runs a setup, and returns the number of outputs if it holds.
@@ -225,6 +227,7 @@ fn run_one(seed: u64) -> (Option<GeneratedJob>, JobRun) {
         let mut setup = setup.map_err(|problem| JobFailure::Internal(problem.to_string()))?;
         setup.record.disabled_bugs = true;
         setup.record.hard_inputs = true;
+        setup.record.recovery_time = true;
         checked_outcome(setup, &mut audit)
     }));
     let verdict = verdict.unwrap_or_else(|panic| {

@@ -48,7 +48,8 @@ pub fn setup(scenario: &Arc<Scenario>, seed: u64) -> Setup {
 /// If the scenario refers to something that does not exist.
 pub fn setup_with(scenario: &Arc<Scenario>, registry: &Registry, seed: u64) -> Setup {
     let setup = Setup::new(scenario, registry, &catalog::file, seed);
-    setup.unwrap_or_else(|problem| panic!("{problem}"))
+    let setup = setup.unwrap_or_else(|problem| panic!("{problem}"));
+    setup.recording(|record| record.asserts_identities = true)
 }
 
 /// Asserts that every invariant held.

@@ -101,6 +101,9 @@ pub enum AbortReason {
     /// savepoint.
     #[text = "its completion was refused"]
     Finalize,
+    /// Another coordinator has taken over. No process reports this, because none may know it.
+    #[text = "its coordinator lost the leadership"]
+    LeaderLost,
 }
 
 /// Steps of a checkpoint at a task, other than taking the snapshot. When a step is reported, its

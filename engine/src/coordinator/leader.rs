@@ -58,7 +58,7 @@ const RESTART: u64 = TimerKind::Restart.token();
 pub(super) struct Leader {
     staffing: WorkerPool,
     files: Files,
-    recovery: Box<dyn CoordinatorRecovery>,
+    pub(super) recovery: Box<dyn CoordinatorRecovery>,
     alignment: WatermarkAlignment,
     monitor_timer: TimerId,
     /// Planted bug: this leader ignores the failures that earlier leaders have counted.

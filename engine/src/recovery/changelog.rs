@@ -144,7 +144,7 @@ impl ChangelogTask {
             Snapshot { increment: Some(changes.increment.unwrap_or_default()), ..changes };
         let mut key_weight = env.cluster.topology.bytes_per_key().map(|size| size.0);
         if let Role::Bolt(bolt) = &mut runtime.role
-            && has_declared_size(runtime.id, env)
+            && has_declared_size(runtime.id, env.cluster)
             && let Some(keys @ 1..) = bolt.states.keyed.as_ref().map(|state| state.keys())
         {
             key_weight = Some(bolt.states.keyed_size().div_ceil(keys));

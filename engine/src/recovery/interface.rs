@@ -51,6 +51,9 @@ pub(crate) trait CoordinatorRecovery:
     fn on_message(&mut self, message: Message, env: &mut CoordinatorEnv) -> CoordinatorAction;
     /// Handles a timer that the mechanism has set.
     fn on_timer(&mut self, token: u64, env: &mut CoordinatorEnv) -> CoordinatorAction;
+    fn open_checkpoints(&self, _: &Metadata) -> usize {
+        0
+    }
     /// Whether no checkpoint is requested or in progress.
     fn is_idle(&self) -> bool {
         true

@@ -13,7 +13,7 @@ use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::snapshot::in_flight::InFlight;
-use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::detail::{Detail, Spent, TimeSpent};
 use stormglass_cluster::observation::step::CountedSteps;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_cluster::probes::Site;
@@ -236,6 +236,13 @@ impl<'a, 'b> Env<'a, 'b> {
     pub(crate) fn send_to_coordinator(&mut self, message: Message) {
         if let Some(control) = self.control {
             control.send(message, self.cx);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn report_time(&mut self, task: TaskId, on: Spent, time: Span) {
+        if !time.is_zero() {
+            self.cx.detail(&TimeSpent { task, generation: self.generation, on, time });
         }
     }
 

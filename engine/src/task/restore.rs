@@ -30,6 +30,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::links::Env;
 use super::source::state::SourceState;
 use super::timer_tokens::Token;
+use crate::identity_bugs::FREE_RESTORE;
 use crate::task::bugs;
 
 /// Number of disk errors for one file after which a download gives up, if it has no other store. A
@@ -234,6 +235,7 @@ impl File {
 
 fn load_time(bytes: u64, env: &Env) -> Span {
     let rate = env.cluster.control.replacement.restore_rate;
+    let rate = rate.filter(|_| !env.cx.bug_is_on(FREE_RESTORE));
     rate.map_or(Span::ZERO, |rate| Span::secs(1).scale(bytes, rate.max(1)))
 }
 

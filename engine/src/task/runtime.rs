@@ -13,6 +13,7 @@ use stormglass_cluster::message::store::GetDone;
 use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::detail::StateLoaded;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_cluster::probes::Probe;
 
@@ -140,6 +141,11 @@ impl TaskRuntime {
         assert!(!self.is_ready(), "a task becomes ready once per generation");
         self.stage = RestoreStage::Ready;
         let (task, generation, attempt) = (self.id, env.generation, env.attempt);
+        if let Role::Bolt(bolt) = &self.role {
+            let bytes =
+                if self.is_continued { 0 } else { bolt.states.declared_bytes(task, env.cluster) };
+            env.cx.detail(&StateLoaded { task, bytes });
+        }
         if core::mem::take(&mut self.is_continued) {
             env.cx.observe(Observation::Acking(AckingEvent::Continued { task, generation }));
         }
@@ -160,6 +166,16 @@ impl TaskRuntime {
             Role::Sink(sink) => sink.is_full(env),
             Role::Source(_) | Role::Bolt(_) => self.outbox.is_stalled(),
         }
+    }
+
+    /// Whether the task has tuples that it has not executed, or cannot send.
+    pub(crate) fn is_blocked(&self) -> bool {
+        let has_input = match &self.role {
+            Role::Source(_) => false,
+            Role::Bolt(bolt) => bolt.inputs.has_tuples(),
+            Role::Sink(sink) => sink.inputs.has_tuples(),
+        };
+        has_input || self.outbox.is_stalled()
     }
 
     /// Whether the task is a source that has stopped for a savepoint that ends the job.
@@ -314,7 +330,7 @@ impl TaskRuntime {
     pub(crate) fn reserve_memory(&mut self, env: &mut Env) -> TaskResult {
         let is_measured = env.cluster.recovery.has_barriers() && !env.cluster.checkpoint.are_off();
         match &mut self.role {
-            Role::Bolt(bolt) if !is_measured || has_declared_size(self.id, env) => {
+            Role::Bolt(bolt) if !is_measured || has_declared_size(self.id, env.cluster) => {
                 bolt.states.reserve_memory(self.id, None, env)
             }
             _ => Ok(()),

@@ -11,11 +11,13 @@ use stormglass_cluster::message::Message;
 use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
 use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::detail::Spent;
 use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::observation::{AbortReason, CheckpointStep};
 use stormglass_cluster::probes::{Probe, Site};
 
 use super::links::Env;
+use crate::identity_bugs::FREE_SNAPSHOT;
 use crate::state_backend::MAX_MEMORY_STATE_BYTES;
 
 /// A task's unacknowledged snapshots, and the acknowledged ones on which increments may build.
@@ -126,7 +128,8 @@ impl SnapshotUploads {
         let (task, generation, attempt) = (self.task, env.generation, env.attempt);
         // The barrier is already forwarded. The upload starts after this synchronous phase.
         let pause = env.component(task).snapshot_cpu;
-        if !pause.is_zero() {
+        env.report_time(task, Spent::Snapshot, pause);
+        if !pause.is_zero() && !env.cx.bug_is_on(FREE_SNAPSHOT) {
             env.cx.spend(env.lane(task), pause);
         }
         let (state_size, checksum) = (snapshot.state_size(), snapshot.checksum());

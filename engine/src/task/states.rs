@@ -21,11 +21,13 @@ use stormglass_cluster::model::checkpoint::{Barrier, CompletedCheckpoint};
 use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::SavedState;
+use stormglass_cluster::observation::detail::Spent;
 use stormglass_cluster::observation::step::{SnapshotScope, TaskStep};
 use stormglass_cluster::probes::Site;
 use stormglass_sim::hash::Mixer;
 
 use super::links::{Env, Failed, TaskResult};
+use crate::identity_bugs::FREE_STATE;
 use crate::task::bugs;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::backing::Backing;
@@ -303,7 +305,9 @@ impl States {
         snapshot.states = Arc::clone(&self.schemas);
         snapshot.operator = self.operator.as_mut().map(OperatorState::snapshot);
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
+            let delay = env.cx.delay();
             self.backing.snapshot_state(checkpoint, state, snapshot, env);
+            env.report_time(task, Spent::Snapshot, env.cx.delay() - delay);
         }
         if env.cx.traces_values() && !self.is_empty() {
             self.trace_snapshot(task, checkpoint, Some(snapshot), env);
@@ -393,6 +397,12 @@ impl States {
         Snapshot { states: declared_schemas(component), ..Snapshot::default() }
     }
 
+    /// Returns the size in bytes of the rows in memory, or 0 if it is not declared.
+    pub(crate) fn declared_bytes(&self, task: TaskId, cluster: &Cluster) -> u64 {
+        let keyed = self.keyed.as_ref().filter(|_| has_declared_size(task, cluster));
+        keyed.map_or(0, |state| state.weight_of_rows())
+    }
+
     /// Returns the simulated size in bytes of the rows in memory.
     pub(crate) fn keyed_size(&mut self) -> u64 {
         if let Some(state) = self.keyed.as_mut().and_then(Arc::get_mut) {
@@ -409,7 +419,7 @@ impl States {
         snapshot: Option<&Snapshot>,
         env: &mut Env,
     ) -> TaskResult {
-        let bytes = match snapshot.filter(|_| !has_declared_size(task, env)) {
+        let bytes = match snapshot.filter(|_| !has_declared_size(task, env.cluster)) {
             Some(_) if self.backing.remote.is_some() => self.keyed_size(),
             Some(snapshot) => snapshot.state_size(),
             None => {
@@ -417,7 +427,7 @@ impl States {
                 self.keyed_size() + operator
             }
         };
-        if env.reserve(Site::TaskState, task, bytes) {
+        if env.cx.bug_is_on(FREE_STATE) || env.reserve(Site::TaskState, task, bytes) {
             return Ok(());
         }
         env.cx.observe(Observation::TaskFailed { task, generation: env.generation });
@@ -426,10 +436,10 @@ impl States {
 }
 
 /// Whether a task's state counts with another size than that of its encoding.
-pub(crate) fn has_declared_size(task: TaskId, env: &Env) -> bool {
-    let component = env.component(task);
+pub(crate) fn has_declared_size(task: TaskId, cluster: &Cluster) -> bool {
+    let component = cluster.topology.component_of(task);
     let mut cells = component.cells.iter().chain(&component.operator_cells);
-    env.cluster.topology.bytes_per_key().is_some() || cells.any(|cell| cell.weight.is_some())
+    cluster.topology.bytes_per_key().is_some() || cells.any(|cell| cell.weight.is_some())
 }
 
 /// Returns the schemas of the states that a component declares, keyed ones first.

@@ -103,7 +103,7 @@ fn write_flow(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     let counts = [("update", duplicates.updates), ("output", duplicates.outputs)];
     let help = "Duplicate effects, with at-least-once.";
     writer.counters("duplicates_total", help, "of", &counts);
-    let share = ppm_as_ratio(outcome.useful_work.ppm);
+    let share = ppm_as_ratio(outcome.time.useful_ppm());
     let help = "Share of CPU time that the busiest component spent on new records.";
     writer.gauge("useful_work_ratio", help, &share);
     if let Some(bottleneck) = outcome.bottleneck() {

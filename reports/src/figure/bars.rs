@@ -10,8 +10,9 @@ use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle, quantity};
 use crate::text::words::{count, plural, unless_empty};
 
 /// In table order. Lower is better for each.
-pub(super) const MEASURES: [Measure; 9] = [
+pub(super) const MEASURES: [Measure; 10] = [
     Measure::RecoveryTime,
+    Measure::Overhead,
     Measure::LatencyMedian,
     Measure::Latency99,
     Measure::Duplicates,

@@ -52,7 +52,8 @@ impl Report<'_> {
             2.. if time.known().is_some() => format!(", the longest of {}", recoveries.len()),
             _ => String::new(),
         };
-        let mut out = self.heading(&format!("Recovery time: {time_text}{longest}"));
+        let fault = text::fault_of_longest(self.outcome);
+        let mut out = self.heading(&format!("Recovery time: {time_text}{fault}{longest}"));
         let harmless = recoveries.is_empty().then_some("no output was later than without faults");
         if let Some(note) = time.unknown().map(text::unknown_reason).or(harmless) {
             out += &labelled("", note, 2, 0, self.terminal);

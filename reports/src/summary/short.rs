@@ -34,6 +34,7 @@ impl Report<'_> {
             None => (self.headline() + &self.run_line(), self.cluster_facts(), TOPOLOGY_LINES),
         };
         let sections = [
+            self.broken_identities(),
             self.last_output_section(),
             self.loss_evidence_section(),
             self.upgrade_section(),
@@ -271,7 +272,9 @@ impl Report<'_> {
             }
             _ => String::new(),
         };
-        let mut parts = vec![format!("{longest}{wait}; {restarts}, {replayed} replayed")];
+        let fault = recovery::fault_of_longest(self.outcome);
+        let mut parts =
+            vec![format!("{longest}{fault}{wait}; in all {restarts}, {replayed} replayed")];
         parts.extend(recovery::upgrade_notes(self.outcome));
         Some(parts.join("; "))
     }

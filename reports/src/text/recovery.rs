@@ -56,6 +56,17 @@ pub fn format_time(time: RecoveryTime) -> Option<String> {
     }
 }
 
+/// Names the fault with which the longest recovery began, if any: ` after fault 2 (crash)`.
+pub fn fault_of_longest(outcome: &RunOutcome) -> String {
+    let number = outcome.longest_recovery().and_then(|recovery| recovery.fault);
+    match outcome.faults.iter().find(|fault| Some(fault.number) == number) {
+        Some(fault) => {
+            format!(" after fault {} ({})", fault.number, fault.planned.action.kind().name())
+        }
+        None => String::new(),
+    }
+}
+
 pub const fn unknown_reason(why: UnknownRecovery) -> &'static str {
     match why {
         UnknownRecovery::NotRecovered => "the run ended before the job had recovered",

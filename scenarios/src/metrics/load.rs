@@ -6,8 +6,9 @@ use stormglass_engine::worker::Worker;
 use stormglass_sim::time::{Instant, Span};
 
 use super::milli_per_second;
-use super::useful_work::WorkTracker;
+use super::progress::ProgressTracker;
 use crate::metrics::series::SAMPLE_INTERVAL;
+use crate::outcome::account::share_ppm;
 use crate::outcome::{ComponentFacts, LoadFacts};
 
 #[cfg(test)]
@@ -70,13 +71,13 @@ impl LoadSampler {
     }
 
     /// Returns the load of each component, from `from` until the last execution.
-    pub(super) fn facts(&self, from: Instant, useful: &WorkTracker) -> Vec<ComponentFacts> {
+    pub(super) fn facts(&self, from: Instant, work: &ProgressTracker) -> Vec<ComponentFacts> {
         let window = self.worked_until.since(from);
         let count_of = |sums: &[u64], task: TaskId| sums.get(task.index()).copied().unwrap_or(0);
         let task_load = |task| LoadFacts {
-            busy: share_ppm(useful.busy_time(task), window),
+            busy: share_ppm(work.busy_time(task), window),
             back_pressured: count_of(&self.back_pressured, task) * 1_000_000 / self.samples.max(1),
-            ..self.flow(useful.executions(task), count_of(&self.waiting, task), window)
+            ..self.flow(work.executions(task), count_of(&self.waiting, task), window)
         };
         let facts = |component: &Component| {
             let by_task = Vec::from_iter(component.tasks().map(task_load));
@@ -96,7 +97,7 @@ impl LoadSampler {
                 by_task,
             }
         };
-        useful.topology.components().iter().map(facts).collect()
+        work.topology.components().iter().map(facts).collect()
     }
 
     /// Computes throughput and waiting time. `waiting` is the sum of the queued tuples over all
@@ -111,9 +112,4 @@ impl LoadSampler {
             ..LoadFacts::default()
         }
     }
-}
-
-pub(super) fn share_ppm(busy: Span, window: Span) -> u64 {
-    let share = u128::from(busy.as_nanos()) * 1_000_000 / u128::from(window.as_nanos().max(1));
-    u64::try_from(share).unwrap_or(u64::MAX)
 }

@@ -182,6 +182,11 @@ impl RestartTracker {
         self.all.last().map(Restart::began)
     }
 
+    /// Returns the time of the first failure whose restart came after `time`.
+    pub(super) fn first_failure_time(&self, time: Instant) -> Option<Instant> {
+        self.all.iter().find(|restart| restart.granted >= time).map(Restart::began)
+    }
+
     pub(super) fn on_observation(
         &mut self,
         at: Stamp,

@@ -21,6 +21,8 @@ use stormglass_format::scenario::{RecoveryMechanism, Scenario, UnknownRecovery};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
+use crate::outcome::RecoveryFacts;
+
 /// Delays up to this length are treated as noise.
 pub(super) const RESOLUTION: Span = Span::millis(100);
 /// Records that arrive within this time plus a checkpoint interval count as simultaneous.
@@ -29,6 +31,8 @@ const NEIGHBOURHOOD: Span = Span::secs(10);
 const BUCKETS: u64 = 4;
 /// Number of neighbourhoods on time that show that a job has caught up for good.
 const NEIGHBOURHOODS_TO_SETTLE: u64 = 4;
+/// Multiple of the highest latency without faults that no noise explains.
+const CLEAR_DELAY: u64 = 3;
 /// Number of events from which a deferred comparison takes too much memory.
 const MAX_DEFERRED: usize = 1 << 20;
 
@@ -180,6 +184,10 @@ pub(crate) struct Timeliness {
     late_work: Vec<Overdue>,
     has_transactions: bool,
     pub(super) long_gaps: Vec<LongGap>,
+    /// By bucket and sink: latency and arrival of the slowest output that was no repetition.
+    slowest: SortedMap<(usize, u16), (Span, Instant)>,
+    /// Whether the planted mistake `delay-cut-short` is on.
+    pub(crate) cuts_delays_short: bool,
 }
 
 impl Timeliness {
@@ -201,6 +209,8 @@ impl Timeliness {
             late_work: Vec::new(),
             has_transactions: false,
             long_gaps: Vec::new(),
+            slowest: SortedMap::new(),
+            cuts_delays_short: false,
         }
     }
 
@@ -361,8 +371,33 @@ impl Timeliness {
         }
     }
 
+    pub(super) fn on_first_output(&mut self, now: Instant, sink: ComponentId, arrival: Instant) {
+        let key = (self.bucket(now), sink.0);
+        let slowest = self.slowest.entry(key).or_default();
+        *slowest = (now.since(arrival), arrival).max(*slowest);
+    }
+
+    /// Returns the time of a clearly late output whose delay by a fault lies in no recovery. Uses
+    /// none of the intervals from which recoveries are made.
+    pub(crate) fn uncovered_output(
+        &self,
+        recoveries: &[RecoveryFacts],
+        first_fault_after: impl Fn(Instant) -> Option<Instant>,
+    ) -> Option<Instant> {
+        let baseline = self.baseline.as_ref()?;
+        self.slowest.iter().find_map(|(&(_, sink), &(latency, arrival))| {
+            let usual = baseline.outputs[usize::from(sink)].highest? + RESOLUTION;
+            let late_from = first_fault_after(arrival)?.max(arrival + usual * CLEAR_DELAY);
+            let visible = arrival + latency;
+            let covers = |recovery: &RecoveryFacts| {
+                recovery.began <= late_from && visible <= recovery.began + recovery.length()
+            };
+            (late_from < visible && !recoveries.iter().any(covers)).then_some(visible)
+        })
+    }
+
     /// Records that outputs of a sink became visible. `arrival` is the arrival time of the oldest
-    /// of their records.
+    /// of their records. `last_failure` is the failure that made the sink repeat them, if any.
     pub(super) fn on_visible(
         &mut self,
         now: Instant,
@@ -407,8 +442,7 @@ impl Timeliness {
         if let Some(late) =
             usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait))
         {
-            // Outside of transactions, a restart repeats outputs that were on time before.
-            let late = late.not_before(last_failure.filter(|_| !is_transaction));
+            let late = late.not_before(last_failure);
             late.add_to(&mut self.late_outputs);
             if !is_transaction {
                 late.add_to(&mut self.late_work);

@@ -6,7 +6,7 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_cluster::model::state_transaction::TransactionPhase;
 use stormglass_cluster::observation::acking::AckingEvent;
-use stormglass_cluster::observation::{CheckpointStep, Observation};
+use stormglass_cluster::observation::{AbortReason, CheckpointStep, Observation};
 use stormglass_format::scenario::Phase;
 use stormglass_sim::time::Instant;
 
@@ -146,6 +146,13 @@ impl CheckpointTracker {
             | Observation::Stopped { .. }
             | Observation::Killed { .. } => self.recent.clear(),
             _ => {}
+        }
+    }
+
+    /// Records an abort that no process has reported.
+    pub(crate) fn record_abort(&mut self, now: Instant, id: CheckpointId, reason: AbortReason) {
+        if let Some(recording) = &mut self.recording {
+            recording.end(now, id, CheckpointEnd::Aborted(reason));
         }
     }
 

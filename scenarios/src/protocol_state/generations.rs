@@ -169,6 +169,12 @@ impl GenerationTracker {
             || generation == self.spared.generation_of(task, self.generation)
     }
 
+    /// Whether a report is from the newest attempt of a task, and from no further copy of it.
+    #[inline]
+    pub(crate) fn is_assigned(&self, task: TaskId, generation: Generation, node: NodeId) -> bool {
+        self.is_current(task, generation) && self.worker(task) == Some(node)
+    }
+
     /// Returns the worker to which a task was last assigned.
     pub(crate) fn worker(&self, task: TaskId) -> Option<NodeId> {
         self.workers[task.index()]

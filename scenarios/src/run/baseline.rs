@@ -5,6 +5,7 @@
 //! its rest cannot change a recovery.
 
 use stormglass_api::ids::Partition;
+use stormglass_engine::identity_bugs::DELAY_CUT_SHORT;
 use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
 use stormglass_sim::time::{Instant, Span};
 
@@ -30,8 +31,9 @@ pub(super) fn branch_time(setup: &Setup) -> Option<Instant> {
 
 /// Starts to record how timely outputs are. Without faults, that is the baseline.
 pub(super) fn track_timeliness(run: &mut TopologyRun) {
-    let Setup { scenario, topology, .. } = &*run.cluster.setup;
-    let timeliness = Timeliness::new(scenario, topology.components().len());
+    let Setup { scenario, topology, bugs, .. } = &*run.cluster.setup;
+    let mut timeliness = Timeliness::new(scenario, topology.components().len());
+    timeliness.cuts_delays_short = bugs.contains(&DELAY_CUT_SHORT);
     run.cluster.world.watcher_mut().metrics.timeliness = Some(Box::new(timeliness));
     run.recovery_measurement = RecoveryMeasurement::WithoutFaults;
 }
@@ -154,6 +156,13 @@ pub(super) fn recoveries(
         _ => return no_recoveries(RecoveryTime::Unknown(UnknownRecovery::BaselineRestarts)),
     };
     measure(run, restarts, timeliness)
+}
+
+/// Returns the time of an output that a fault has delayed outside of these recoveries.
+pub(super) fn uncovered_output(run: &TopologyRun, recoveries: &[RecoveryFacts]) -> Option<Instant> {
+    let faults = run.faults.active_faults(&run.cluster);
+    let first_fault_after = |time| Some(faults.iter().find(|fault| fault.until >= time)?.at);
+    timeliness(run)?.uncovered_output(recoveries, first_fault_after)
 }
 
 fn measure(

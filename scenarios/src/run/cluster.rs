@@ -185,7 +185,7 @@ impl SimulatedCluster {
         }
         let observer = self.world.watcher();
         let workers = Vec::from_iter(self.current_workers().map(|(_, worker)| worker));
-        let busy = |task| observer.metrics.useful.busy_time(task);
+        let busy = |task| observer.metrics.work.busy_time(task);
         trace.gauges.sample(&self.setup.topology, self.world.now(), is_last, &workers, busy);
         let rows = |sink| Some(observer.rows.as_ref()?.rows_of(sink)?.changes.len());
         // The rows of an earlier deployment are not those of this trace.

@@ -17,6 +17,7 @@ use super::savepoint::hand_over;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use super::{baseline, hosted, programs, sink_rows, warnings};
+use crate::outcome::account::Identity;
 use crate::outcome::overload::Overload;
 use crate::outcome::results::ResultFacts;
 use crate::outcome::rows::RowRecording;
@@ -97,6 +98,10 @@ pub(super) fn outcome(
     let earlier = cluster.setup.old_run().map_or(&[][..], |old| &old.outcome.restarts);
     let restarts = [earlier, &cluster.restarts()].concat();
     let (recoveries, recovery_time) = baseline::recoveries(run, &restarts);
+    let mut broken_identities = observer.metrics.broken_identities.clone();
+    if let Some(at) = baseline::uncovered_output(run, &recoveries) {
+        broken_identities.insert(Identity::DelaysLieInRecoveries, at.nanos());
+    }
     let (late, late_records) = observer.checkers.late_records();
     let mut outcome = RunOutcome {
         scenario: scenario.name.clone(),
@@ -137,7 +142,8 @@ pub(super) fn outcome(
         shortfall: run.overload.proved().and_then(Overload::shortfall),
         resources: load::resources(&run.load, cluster),
         quiet: run.quiet.facts,
-        useful_work: observer.metrics.useful.facts(now),
+        time: observer.metrics.account.facts(now),
+        broken_identities,
         components: observer.metrics.component_facts(&run.load),
         errors: observer.checkers.errors(),
         duplicates: observer.checkers.recovery.duplicates(),

@@ -33,6 +33,7 @@ use crate::metrics::event_times::EventTimes;
 use crate::observer::CheckpointStorageEvent;
 use crate::outcome::Why;
 
+pub(super) mod account;
 pub(super) mod checkpoint_files;
 pub(super) mod load;
 pub(super) mod loss_proofs;
@@ -295,7 +296,7 @@ fn ackers(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> Vec<Acke
                 task: pending.task,
                 node,
                 trees: pending.trees,
-                records_read: cluster.world.watcher().metrics.useful.executions(pending.task),
+                records_read: cluster.world.watcher().metrics.work.executions(pending.task),
                 ticks: pending.ticks,
                 is_busy: cluster.world.is_lane_busy(node, pending.lane),
             });
@@ -382,7 +383,7 @@ fn runnable_tasks(
                 Some(awaited) => calm_since_of(&node).max(awaited) + patience.max(keepalive),
                 None => calm_since_of(&node),
             };
-            let executed = metrics.useful.executions(task);
+            let executed = metrics.work.executions(task);
             let mut suppliers = Vec::new();
             let mut awaited = if is_source { brokers.clone() } else { Vec::new() };
             if start.is_some() {

@@ -122,7 +122,7 @@ impl TopologyRun {
         let has_own_limit = scenario.phases.lull.is_some();
 
         let tasks = (1..=topology.tasks()).map(TaskId);
-        let (busy, task) = tasks.map(|task| (metrics.useful.busy_time(task), task)).max()?;
+        let (busy, task) = tasks.map(|task| (metrics.work.busy_time(task), task)).max()?;
         if is_finished && busy > duration {
             let (most, bottleneck) = (rate(busy), Some(Bottleneck::Task(task)));
             return Some(Shortfall { most, arrive, bottleneck, is_tolerable: has_own_limit });

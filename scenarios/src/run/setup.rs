@@ -116,6 +116,8 @@ pub struct RecordOptions {
     /// The recovery time, which needs a second run without faults. A threshold on the recovery
     /// time implies it.
     pub recovery_time: bool,
+    /// Panics if a run without planted bugs breaks an identity. Our own tests set it.
+    pub asserts_identities: bool,
     /// Leaves out the checks that child processes, their rows and a broken run repeat.
     pub trusts_children: bool,
     /// Leaves out [`Setup::file_digest`], which reads the whole input again. A case needs it.

@@ -5,6 +5,7 @@ use stormglass_sim::time::Instant;
 use super::boot::service_restarts::ServiceRestarter;
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
+use super::inspect::account::AccountSampler;
 use super::inspect::load::ResourceSampler;
 use super::inspect::quiet::QuietTime;
 use super::inspect::{Inspector, load};
@@ -26,6 +27,7 @@ pub(super) struct TopologyRun {
     pub quiet: QuietTime,
     pub sealer: TopicSealer,
     pub load: LoadSampler,
+    pub account: AccountSampler,
     pub resources: ResourceSampler,
     pub overload: OverloadTrial,
     /// Event time in the partitions of the input.
@@ -43,6 +45,7 @@ impl TopologyRun {
             progress: Progress::new(&cluster.setup),
             quiet: QuietTime::new(&cluster.setup),
             load: LoadSampler::new(cluster.setup.scenario.effective_scale() > 1),
+            account: AccountSampler::default(),
             resources: ResourceSampler::default(),
             overload: OverloadTrial::Untried,
             event_times: EventTimes::default(),
@@ -56,7 +59,7 @@ impl TopologyRun {
         self.progress = Progress::new(&setup);
         self.quiet = self.quiet.for_next_deployment(&setup);
         self.load = LoadSampler::new(setup.scenario.effective_scale() > 1);
-        (self.inspector, self.resources, self.event_times) = Default::default();
+        (self.inspector, self.account, self.resources, self.event_times) = Default::default();
         if self.overload != OverloadTrial::Off {
             self.overload = OverloadTrial::Untried;
         }
@@ -90,6 +93,7 @@ impl TopologyRun {
         cluster.sample_gauges(is_last);
         load::sample(&mut self.load, cluster, now);
         self.resources.sample(cluster, faults, progress);
+        self.account.sample(cluster);
         inspector.inspect(cluster, faults, &mut self.event_times);
         let suspects = cluster.world.watcher().metrics.detection.suspects();
         let deaths: Vec<_> = suspects.map(|node| (node, cluster.world.died_at(node))).collect();

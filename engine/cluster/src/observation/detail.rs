@@ -7,6 +7,7 @@ use stormglass_api::component::ComponentError;
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
 use stormglass_api::state_table::GroupSnapshot;
 use stormglass_api::time::LateTuple;
+use stormglass_sim::time::Span;
 
 use super::step::KeyAndState;
 use crate::message::ClientOperation;
@@ -28,6 +29,31 @@ pub struct SavedState {
     pub groups: Arc<[GroupSnapshot]>,
     /// The rows that remote state saves in place of groups.
     pub rows: Vec<KeyAndState>,
+}
+
+/// Time for which a task is busy from now, or from the end of what it has reported before.
+#[derive(Clone, Copy, Debug)]
+pub struct TimeSpent {
+    pub task: TaskId,
+    pub generation: Generation,
+    pub on: Spent,
+    pub time: Span,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Spent {
+    /// A batch, or timers.
+    Work {
+        tuples: u64,
+    },
+    Snapshot,
+}
+
+/// The declared size of the rows that a task has loaded for its start.
+#[derive(Clone, Copy, Debug)]
+pub struct StateLoaded {
+    pub task: TaskId,
+    pub bytes: u64,
 }
 
 /// A report that only checkers read. Details are not part of a run's digest.

@@ -197,6 +197,10 @@ impl CheckpointRegistry {
         !self.pending.is_empty()
     }
 
+    pub(crate) fn pending_count(&self) -> usize {
+        self.pending.len()
+    }
+
     pub(crate) fn has_requests(&self) -> bool {
         !self.queue.is_empty()
     }

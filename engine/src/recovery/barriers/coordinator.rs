@@ -26,6 +26,7 @@ use super::checkpoints::{
 use crate::coordinator::bugs::SAVEPOINT_NOT_RESTORED;
 use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::{ApplyResult, Metadata};
+use crate::identity_bugs::SILENT_ABORT;
 use crate::recovery::barriers::bugs;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
@@ -139,6 +140,10 @@ impl CoordinatorRecovery for CheckpointCoordinator {
             }
             not_to!(barriers_coordinator) => CoordinatorAction::Nothing,
         }
+    }
+
+    fn open_checkpoints(&self, _: &Metadata) -> usize {
+        self.checkpoints.pending_count()
     }
 
     fn is_idle(&self) -> bool {
@@ -531,5 +536,7 @@ fn send_abort(aborted: &AbortedCheckpoint, env: &mut Env) {
 
 fn observe_aborted(aborted: &AbortedCheckpoint, env: &mut Env) {
     let AbortedCheckpoint { checkpoint, generation, reason, .. } = *aborted;
-    env.cx.observe(Observation::CheckpointAborted { checkpoint, generation, reason });
+    if !env.cx.bug_is_on(SILENT_ABORT) {
+        env.cx.observe(Observation::CheckpointAborted { checkpoint, generation, reason });
+    }
 }

@@ -26,7 +26,7 @@ use stormglass_sim::time::{Instant, Span};
 /// State machine of the checkpoint spout, for one coordinator term and one generation.
 #[derive(Clone, Debug)]
 pub struct CheckpointSpout {
-    recovering: bool,
+    pub(super) recovering: bool,
     step: StepState,
     emissions: u32,
     /// Time at which the last transaction or the generation started.

@@ -21,7 +21,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::checkpoint_spout::{CheckpointSpout, SpoutDecision};
 use crate::coordinator::env::{Env, TimerKind};
-use crate::coordinator::metadata::ApplyResult;
+use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 use crate::recovery::stateful_bolts::bugs;
 
@@ -69,6 +69,11 @@ impl CoordinatorRecovery for CommitCoordinator {
             not_to!(bolts_coordinator) => {}
         }
         CoordinatorAction::Nothing
+    }
+
+    fn open_checkpoints(&self, metadata: &Metadata) -> usize {
+        let is_preparing = metadata.progress().state.phase == TransactionPhase::Preparing;
+        usize::from(is_preparing && !self.spout.recovering)
     }
 
     fn is_idle(&self) -> bool {

@@ -8,6 +8,7 @@
 use alloc::collections::VecDeque;
 
 use stormglass_api::topology::calls::Calls;
+use stormglass_cluster::observation::detail::Spent;
 use stormglass_sim::time::{Instant, Span};
 
 use super::Outbox;
@@ -63,6 +64,8 @@ impl Outbox {
         let calls = component.calls.as_ref().filter(|_| tuples > 0);
         let sleep = calls.map(|calls| self.start_calls(calls, tuples, env));
         env.spend_cpu(self.task, component.cpu, tuples);
+        let time = component.cpu * tuples + sleep.unwrap_or_default();
+        env.report_time(self.task, Spent::Work { tuples }, time);
         if let Some(sleep) = sleep {
             env.cx.sleep(env.lane(self.task), sleep);
         }

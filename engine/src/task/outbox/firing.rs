@@ -4,6 +4,8 @@
 //! task executes no input, and its channels hold the results. A barrier that interrupts this saves
 //! the results as in-flight data, where Flink saves the timers that have not fired (FLIP-443).
 
+use stormglass_cluster::observation::detail::Spent;
+
 use super::Outbox;
 use crate::task::links::{Env, tuples_per_slice};
 
@@ -22,6 +24,7 @@ impl Outbox {
         let slice = self.firing_timers.min(tuples_per_slice(cpu, u32::MAX).into());
         self.firing_timers -= slice;
         env.spend_cpu(self.task, cpu, slice);
+        env.report_time(self.task, Spent::Work { tuples: 0 }, cpu * slice);
     }
 
     pub(crate) fn is_firing(&self) -> bool {

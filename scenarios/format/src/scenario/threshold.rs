@@ -41,7 +41,7 @@ pub enum Metric {
     Throughput,
     /// Number of restarts of the job.
     Restarts,
-    /// Number of checkpoints that expired, were declined, or were cut short by a restart.
+    /// Number of checkpoints that expired, were declined, or were ended by a restart or new leader.
     AbortedCheckpoints,
     /// Number of errors that spouts and bolts have returned.
     Errors,

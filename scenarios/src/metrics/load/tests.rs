@@ -1,6 +1,5 @@
 use std::sync::Arc;
 
-use stormglass_sim::units::Between;
 use stormglass_topologies::words;
 
 use super::*;
@@ -14,10 +13,9 @@ fn second(at: u64) -> Instant {
 fn the_tasks_of_a_component_are_told_apart() {
     let mut builder = words::topology();
     assert!(builder.set_parallelism("count", 2) && builder.set_cpu("count", Span::millis(1)));
-    let fault_phase = Between { min: second(1), max: second(11) };
-    let mut useful = WorkTracker::new(&Arc::new(builder.build().unwrap()), fault_phase);
-    useful.on_executed(TaskId(1), 3_000);
-    useful.on_executed(TaskId(2), 1_000);
+    let mut work = ProgressTracker::new(&Arc::new(builder.build().unwrap()));
+    work.on_executed(TaskId(1), 3_000);
+    work.on_executed(TaskId(2), 1_000);
     let load = LoadSampler {
         samples: 100,
         worked_until: second(15),
@@ -25,7 +23,7 @@ fn the_tasks_of_a_component_are_told_apart() {
         waiting: vec![600, 50],
         ..LoadSampler::default()
     };
-    let facts = load.facts(second(5), &useful);
+    let facts = load.facts(second(5), &work);
     let count = &facts[0];
     let [first, second] = count.by_task[..] else { panic!("{count:#?}") };
     assert_eq!((first.busy, second.busy), (300_000, 100_000));

@@ -17,7 +17,7 @@ use crate::run::faults::FaultInjector;
 use crate::run::termination::Progress;
 
 /// Time between two samples of resources; 7 is prime, to meet all phases of the job.
-const RESOURCE_INTERVAL: Span = Span::millis(700);
+pub(super) const RESOURCE_INTERVAL: Span = Span::millis(700);
 /// Time for which a checkpoint must have moved state to count as a long transfer.
 const LONG_TRANSFER: Span = Span::secs(5);
 
@@ -86,7 +86,7 @@ impl WorkTotals {
             |total: &mut u64, new: u64| new.saturating_sub(std::mem::replace(total, new));
         self.task_nanos.resize(setup.topology.tasks().into(), 0);
         for (task, total) in (1..=u16::MAX).map(TaskId).zip(&mut self.task_nanos) {
-            let nanos = increase(total, metrics.useful.busy_time(task).as_nanos());
+            let nanos = increase(total, metrics.work.busy_time(task).as_nanos());
             busy.push(Bottleneck::Task(task), Span::nanos(nanos));
         }
         if let Some(objects) = setup.scenario.store.objects {

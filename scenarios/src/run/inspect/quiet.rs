@@ -396,6 +396,8 @@ impl QuietTime {
         }
         self.gaps += u64::from(checkpoints > 0);
         observer.metrics.on_skip(now, skip, checkpoints);
+        let tracker = &observer.protocols.checkpoints;
+        observer.metrics.account.on_skip(now, skip.length, checkpoints, tracker);
         self.facts.skipped += skip.length;
         self.facts.checkpoints += checkpoints;
         skip

@@ -240,6 +240,7 @@ impl SubmittedRuns {
             });
             let verdict = submitted.verdict.clone();
             outcome.children.add_run(&submitted.children);
+            outcome.broken_identities.extend(submitted.broken_identities.clone());
             match (other.run.cluster.role, &mut outcome.topic) {
                 (JobRole::Submitted, _) => other.merge_facts(submitted, killed, outcome),
                 (_, Some(topic)) if index == 0 && topic.held => topic.set_outcome(&submitted),

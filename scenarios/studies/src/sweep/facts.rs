@@ -7,6 +7,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use stormglass_cluster::observation::AbortReason;
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
+use stormglass_scenarios::outcome::account::TimeUse;
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
@@ -44,7 +45,11 @@ pub struct SweepFacts {
     pub planned_faults: u64,
     /// Number of faults that took effect.
     pub faults: u64,
-    /// Useful work in millionths of the available CPU time.
+    /// Length of the period that the account of time covers.
+    pub accounted_ns: u64,
+    /// Millionths of the time of the component with the highest overhead, by [`TimeUse`].
+    pub time_ppm: [u64; 6],
+    /// New work, in millionths of the time of the busiest component.
     pub useful_ppm: u64,
     /// Useful work, in millionths, that the formula's model predicts for the actual failure times
     /// of the run. The model takes a checkpoint at the end of each period and loses all work since
@@ -135,10 +140,20 @@ macro_rules! measures {
 }
 
 measures! {
-    /// Share of the available CPU time that is spent on useful work.
+    /// Share of new work in the time of the busiest component.
     UsefulWork = "useful work" in Share,
-    /// Share of the available CPU time that is not useful work.
+    /// Share of snapshots, repeated work and time down, in the component where it is highest.
     Overhead = "overhead" in Share,
+    /// Part of the overhead: the synchronous phase of snapshots.
+    Snapshots = "snapshots" in Share,
+    /// Part of the overhead: work that makes up for lost work.
+    RepeatedWork = "repeated work" in Share,
+    /// Part of the overhead: from failures until the tasks run again.
+    DownShare = "time down" in Share,
+    /// Share of the time in which the component with the highest overhead waits.
+    Waiting = "time waiting" in Share,
+    /// Share of the time in which the component with the highest overhead has no input.
+    Idle = "time idle" in Share,
     /// Longest recovery of a run: the time from a fault until outputs are as timely as without
     /// faults.
     RecoveryTime = "recovery time" in Seconds,
@@ -219,6 +234,7 @@ impl SweepFacts {
         let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
         let phases =
             outcome.longest_recovery().map_or([0; 6], |recovery| recovery.phases().map(nanos));
+        let time = outcome.time.costliest().map(|costliest| costliest.all).unwrap_or_default();
         SweepFacts {
             verdict: match outcome.verdict {
                 Verdict::Holds => SweepVerdict::Holds,
@@ -231,7 +247,9 @@ impl SweepFacts {
             ended_ns: outcome.ended.nanos(),
             planned_faults: outcome.faults.len() as u64,
             faults: outcome.effective_faults() as u64,
-            useful_ppm: outcome.useful_work.ppm,
+            accounted_ns: nanos(outcome.time.length()),
+            time_ppm: std::array::from_fn(|usage| time.ppm(TimeUse::ALL[usage])),
+            useful_ppm: outcome.time.useful_ppm(),
             model_ppm: useful_work::model_ppm(outcome, scenario),
             restarts: outcome.restarts.len() as u64,
             downtime: (downtimes.len() as u64, downtimes.iter().sum()),
@@ -299,7 +317,6 @@ impl Measure {
     /// Returns the measure that equals 1 minus this one, if there is one.
     pub const fn complement(self) -> Option<Measure> {
         match self {
-            Measure::UsefulWork => Some(Measure::Overhead),
             Measure::Completeness => Some(Measure::Late),
             _ => None,
         }
@@ -311,11 +328,19 @@ impl Measure {
         let hours = seconds(facts.ended_ns) / 3_600.0;
         let if_any = |count: u64, value: f64| (count > 0).then_some(value);
         let share = |part: u64, whole: u64| if_any(whole, part as f64 / whole as f64);
+        let time = |usage: TimeUse| {
+            if_any(facts.accounted_ns, facts.time_ppm[usage as usize] as f64 / 1e6)
+        };
         let [deaths, noticed_p50, ..] = facts.noticed;
         let [outputs, latency_p50, latency_p95, latency_p99, _] = facts.latency;
         match self {
             Measure::UsefulWork => Some(facts.useful_ppm as f64 / 1e6),
-            Measure::Overhead => Some(1.0 - facts.useful_ppm as f64 / 1e6),
+            Measure::Overhead => TimeUse::OVERHEAD.into_iter().map(time).sum(),
+            Measure::Snapshots => time(TimeUse::Snapshots),
+            Measure::RepeatedWork => time(TimeUse::RepeatedWork),
+            Measure::DownShare => time(TimeUse::Down),
+            Measure::Waiting => time(TimeUse::Waiting),
+            Measure::Idle => time(TimeUse::Idle),
             Measure::RecoveryTime
             | Measure::Detection
             | Measure::Decision

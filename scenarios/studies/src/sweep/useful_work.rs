@@ -78,7 +78,7 @@ pub(super) fn model_ppm(outcome: &RunOutcome, scenario: &Scenario) -> Option<u64
     if !fixed || interval <= cost {
         return None;
     }
-    let available = outcome.useful_work.available.as_secs_f64();
+    let available = outcome.time.length().as_secs_f64();
     let (mut resumed, mut useful) = (0.0, 0.0);
     let fault_times = outcome.faults.iter().filter_map(|fault| fault.at).map(Instant::as_secs_f64);
     for at in fault_times.filter(|at| *at <= available) {

@@ -59,7 +59,7 @@ fn runs(fixed: Option<f64>, failures: u64, seeds: u64) -> Vec<RunOutcome> {
 }
 
 fn useful(runs: &[RunOutcome]) -> Vec<f64> {
-    runs.iter().map(|outcome| outcome.useful_work.ppm as f64 / 1e6).collect()
+    runs.iter().map(|outcome| outcome.time.useful_ppm() as f64 / 1e6).collect()
 }
 
 /// Runs about 250 failures at each of five intervals. Against the formula, the randomness of the

@@ -22,7 +22,10 @@ pub struct CheckpointFailureManager {
 pub const fn counts_as_failure(reason: AbortReason, kind: CheckpointKind) -> bool {
     let is_job_failure = match reason {
         AbortReason::Expired | AbortReason::Declined | AbortReason::Io | AbortReason::Async => true,
-        AbortReason::Superseded | AbortReason::Subsumed | AbortReason::Finalize => false,
+        AbortReason::Superseded
+        | AbortReason::Subsumed
+        | AbortReason::Finalize
+        | AbortReason::LeaderLost => false,
     };
     is_job_failure && !kind.is_savepoint()
 }

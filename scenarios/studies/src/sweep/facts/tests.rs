@@ -6,6 +6,8 @@ fn a_run_gives_one_sample_of_what_it_measured() {
     let facts = SweepFacts {
         ended_ns: 1_800 * second,
         useful_ppm: 700_000,
+        accounted_ns: second,
+        time_ppm: [700_000, 20_000, 50_000, 40_000, 30_000, 160_000],
         recovery: Some([second, 0, second, 2 * second, second, 4 * second]),
         wrong_suspicions: 3,
         triggered: 8,
@@ -19,7 +21,7 @@ fn a_run_gives_one_sample_of_what_it_measured() {
     assert_eq!(Measure::Down.sample(&facts), Some(2.0));
     assert_eq!(Measure::Arrears.sample(&facts), Some(3.0));
     assert_eq!(Measure::UsefulWork.sample(&facts), Some(0.7));
-    assert!((Measure::Overhead.sample(&facts).unwrap() - 0.3).abs() < 1e-12);
+    assert!((Measure::Overhead.sample(&facts).unwrap() - 0.1).abs() < 1e-12);
     assert_eq!(Measure::FalseSuspicions.sample(&facts), Some(6.0));
     assert_eq!(Measure::Expired.sample(&facts), Some(0.25));
     assert_eq!(Measure::Latency99.sample(&facts), Some(3.0));

@@ -1,8 +1,8 @@
-//! Useful work: the share of the available CPU time that is spent on inputs for the first time.
+//! Counts the inputs that tasks execute.
 //!
 //! An input counts once, however often restores make a task execute it again. The progress of a
 //! component is the number of inputs that it has executed and not lost; a restore resets it to the
-//! value at the snapshot. Only executions beyond the highest earlier progress are useful.
+//! value at the snapshot.
 
 use std::sync::Arc;
 
@@ -10,21 +10,15 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::Between;
+use stormglass_sim::time::Span;
 
-use crate::outcome::UsefulWork;
 use crate::protocol_state::generations::GenerationTracker;
 
-#[cfg(test)]
-mod tests;
-
 /// Number of checkpoints before the newest whose execution counts are kept for a restore.
-const RETAINED_CHECKPOINTS: u32 = 16;
+pub(super) const RETAINED_CHECKPOINTS: u32 = 16;
 
-/// Tracks the progress and the useful work of each component.
 #[derive(Clone, Debug)]
-pub(crate) struct WorkTracker {
+pub(crate) struct ProgressTracker {
     pub(super) topology: Arc<Topology>,
     /// Number of inputs that each task has executed and not lost, indexed by task id - 1.
     executed: Vec<u64>,
@@ -34,24 +28,15 @@ pub(crate) struct WorkTracker {
     max_progress: Vec<u64>,
     /// Number of executions that each task has lost to restores.
     lost: Vec<u64>,
-    /// The fault phase; only this time is measured.
-    fault_phase: Between<Instant>,
-    /// Time and progress of each component at the start of the fault phase.
-    at_start: Option<(Instant, Vec<u64>)>,
-    /// Time and progress of each component at the end of the fault phase.
-    at_end: Option<(Instant, Vec<u64>)>,
 }
 
-impl WorkTracker {
-    pub(super) fn new(topology: &Arc<Topology>, fault_phase: Between<Instant>) -> Self {
-        WorkTracker {
+impl ProgressTracker {
+    pub(super) fn new(topology: &Arc<Topology>) -> Self {
+        ProgressTracker {
             executed: vec![0; usize::from(topology.tasks())],
             lost: vec![0; usize::from(topology.tasks())],
             at_checkpoint: SortedMap::new(),
             max_progress: vec![0; topology.components().len()],
-            fault_phase,
-            at_start: None,
-            at_end: None,
             topology: Arc::clone(topology),
         }
     }
@@ -117,39 +102,5 @@ impl WorkTracker {
         };
         let components = self.topology.components().iter().zip(&self.max_progress);
         components.map(|(component, furthest)| current(component).max(*furthest)).collect()
-    }
-
-    /// Records the progress when the fault phase starts and when it ends.
-    pub(super) fn on_sample(&mut self, now: Instant) {
-        if self.at_start.is_none() && now >= self.fault_phase.min {
-            self.at_start = Some((now, self.progress()));
-        }
-        if self.at_end.is_none() && now >= self.fault_phase.max {
-            self.at_end = Some((now, self.progress()));
-        }
-    }
-
-    /// Takes the samples that fall into skipped quiet time.
-    pub(super) fn on_skip(&mut self, end: Instant) {
-        for at in [self.fault_phase.min, self.fault_phase.max] {
-            self.on_sample(at.min(end));
-        }
-    }
-
-    /// Returns the useful work of the component with the highest share.
-    pub(crate) fn facts(&self, now: Instant) -> UsefulWork {
-        let Some((began, before)) = &self.at_start else { return UsefulWork::default() };
-        let (ended, after) = match &self.at_end {
-            Some((ended, after)) => (*ended, after.clone()),
-            None => (now, self.progress()),
-        };
-        let progress = self.topology.components().iter().zip(before.iter().zip(after));
-        let shares = progress.map(|(component, (before, after))| {
-            let useful = component.busy_time() * (after - before);
-            let available = ended.since(*began) * u64::from(component.parallelism);
-            let ppm = super::load::share_ppm(useful, available);
-            UsefulWork { component: component.name.to_string(), useful, available, ppm }
-        });
-        shares.max_by_key(|work| work.ppm).unwrap_or_default()
     }
 }

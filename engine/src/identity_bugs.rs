@@ -1,0 +1,15 @@
+//! Planted mistakes that make a measurement wrong. Each breaks an identity instead of an invariant,
+//! so they are not in the matrix, and only tests switch them on.
+
+stormglass_api::planted_bugs! {
+    FREE_SNAPSHOT = "free-snapshot" from "shares-add-up":
+        "a snapshot does not block its task",
+    SILENT_ABORT = "silent-abort" from "checkpoints-add-up":
+        "an aborted checkpoint is not reported",
+    DELAY_CUT_SHORT = "delay-cut-short" from "delays-lie-in-recoveries":
+        "no output counts as late before the last failure",
+    FREE_STATE = "free-state" from "held-state-takes-memory":
+        "state takes no memory",
+    FREE_RESTORE = "free-restore" from "moved-state-takes-time":
+        "state is loaded at once",
+}

@@ -1,0 +1,117 @@
+//! The use of each task's time, and the identities that the measurements of a run satisfy.
+
+use std::ops::Index;
+
+use serde::{Serialize, Serializer};
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Names;
+
+use super::instant;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Names)]
+pub enum TimeUse {
+    /// CPU time and blocking calls of tuples and timers.
+    NewWork,
+    /// Work that makes up for lost work. With acking, all work on a record that is read again.
+    RepeatedWork,
+    /// The synchronous phase of snapshots.
+    Snapshots,
+    /// Waiting for credit, a barrier, a service, a core, a disk or the first deployment.
+    #[default]
+    Waiting,
+    /// From a failure of the task, or of one that restarts with it, until they run again.
+    Down,
+    Idle,
+}
+
+impl TimeUse {
+    /// The cost of faults, and of the protection against them.
+    pub const OVERHEAD: [TimeUse; 3] = [TimeUse::RepeatedWork, TimeUse::Snapshots, TimeUse::Down];
+}
+
+/// Time of one or several tasks, by [`TimeUse`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TaskTime(pub [Span; 6]);
+
+impl TaskTime {
+    pub fn total(&self) -> Span {
+        self.0.iter().fold(Span::ZERO, |sum, time| sum + *time)
+    }
+    /// Returns a share of the total, in millionths.
+    pub fn ppm(&self, usage: TimeUse) -> u64 {
+        share_ppm(self[usage], self.total())
+    }
+    pub fn overhead_ppm(&self) -> u64 {
+        TimeUse::OVERHEAD.iter().map(|usage| self.ppm(*usage)).sum()
+    }
+}
+
+impl Index<TimeUse> for TaskTime {
+    type Output = Span;
+    fn index(&self, usage: TimeUse) -> &Span {
+        &self.0[usage as usize]
+    }
+}
+
+impl Serialize for TaskTime {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let keys = TimeUse::NAMES.iter().map(|name| name.replace('-', "_") + "_ns");
+        to.collect_map(keys.zip(self.0.map(Span::as_nanos)))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ComponentTime {
+    pub component: String,
+    #[serde(flatten)]
+    pub all: TaskTime,
+    pub by_task: Vec<TaskTime>,
+}
+
+/// The time of the last deployment. If faults come at a rate, only that in the fault phase.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct TimeAccount {
+    #[serde(rename = "from_ns", serialize_with = "instant")]
+    pub from: Instant,
+    #[serde(rename = "until_ns", serialize_with = "instant")]
+    pub until: Instant,
+    pub components: Vec<ComponentTime>,
+}
+
+impl TimeAccount {
+    pub fn length(&self) -> Span {
+        self.until.since(self.from)
+    }
+    /// Returns the component with the highest overhead, which is that of the job. A mean over all
+    /// components would fall with each idle one that is added.
+    pub fn costliest(&self) -> Option<&ComponentTime> {
+        let components = self.components.iter();
+        components.max_by_key(|time| (time.all.overhead_ppm(), time.all.ppm(TimeUse::NewWork)))
+    }
+    /// Returns the share of new work in the busiest component, in millionths.
+    pub fn useful_ppm(&self) -> u64 {
+        self.components.iter().map(|time| time.all.ppm(TimeUse::NewWork)).max().unwrap_or(0)
+    }
+}
+
+/// A relation between two independent measurements. If one is broken, a number of the simulator is
+/// wrong. That says nothing about the job, and is no part of the verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Names)]
+#[names(what = "an identity", plural = "identities")]
+pub enum Identity {
+    /// The work of a task fits into the time for which the simulator has kept its thread busy.
+    SharesAddUp,
+    /// Each triggered checkpoint is completed, aborted, or open at the leader.
+    CheckpointsAddUp,
+    /// An output that a fault has delayed lies within a recovery.
+    DelaysLieInRecoveries,
+    /// The simulator has reserved memory for the rows that have a declared size.
+    HeldStateTakesMemory,
+    /// No task works before its rows with a declared size can have been loaded.
+    MovedStateTakesTime,
+}
+
+pub(crate) fn share_ppm(part: Span, whole: Span) -> u64 {
+    let share = u128::from(part.as_nanos()) * 1_000_000 / u128::from(whole.as_nanos().max(1));
+    u64::try_from(share).unwrap_or(u64::MAX)
+}
