@@ -1,5 +1,6 @@
 //! Each recovery mechanism keeps its guarantee, and recovers in the expected time.
 
+mod account;
 pub(crate) mod anchors;
 pub(crate) mod at_least_once;
 pub(crate) mod changelog;
