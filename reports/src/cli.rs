@@ -33,6 +33,7 @@ pub use crate::command::run::RunArgs;
 pub use crate::command::studies::advise::{AdviseArgs, JobNumbers};
 pub use crate::command::studies::calibrate::CalibrateArgs;
 pub use crate::command::studies::compare::CompareArgs;
+pub use crate::command::studies::plot::PlotArgs;
 pub use crate::command::studies::sweep::SweepArgs;
 use crate::files;
 use crate::stderr::note;
@@ -137,6 +138,10 @@ pub enum CliCommand {
     /// Write a scenario for a job that runs on a real cluster
     #[command(subcommand)]
     Import(ImportCommand),
+    /// Plot cost and recovery time by checkpoint interval
+    ///
+    /// The intervals and failures are chosen for the job. The report says what was assumed.
+    Plot(PlotArgs),
     /// Find settings that meet goals for recovery time and latency
     ///
     /// Of the settings that meet the goals, the cheapest are advised. The command fails if there
@@ -289,9 +294,9 @@ fn parse_and_run(
 
 /// Returns the end of a report that names no command to replay it by itself.
 fn footer(command: &CliCommand, matches: &ArgMatches, exit: ExitStatus) -> Option<String> {
-    use CliCommand::{Advise, Calibrate, Campaign, Check, Compare, Review, Upgrade};
+    use CliCommand::{Advise, Calibrate, Campaign, Check, Compare, Plot, Review, Upgrade};
     let gap = match command {
-        Check(_) | Review(_) | Upgrade(_) => "",
+        Check(_) | Plot(_) | Review(_) | Upgrade(_) => "",
         Advise(_) | Calibrate(_) | Compare(_) => "\n",
         Campaign(_) if exit != ExitStatus::Broken => "\n",
         _ => return None,
@@ -323,6 +328,7 @@ fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &m
         CliCommand::Run(RunArgs { script, scenario, settings, .. })
         | CliCommand::Explain(ExplainArgs { script, scenario, settings, .. })
         | CliCommand::FaultPlan(FaultPlanArgs { script, scenario, settings, .. })
+        | CliCommand::Plot(PlotArgs { script, scenario, settings, .. })
         | CliCommand::Calibrate(CalibrateArgs { script, scenario, settings, .. })
         | CliCommand::QueryState(QueryStateArgs { script, scenario, settings, .. }) => {
             Some((script, std::slice::from_ref(scenario), settings))
@@ -383,6 +389,7 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         CliCommand::Pin(args) => command::pin::pin(args, registry),
         CliCommand::Campaign(args) => command::campaign::campaign(args, registry),
         CliCommand::Merge(args) => command::campaign::merge(args, registry),
+        CliCommand::Plot(args) => command::studies::plot::plot(args, registry),
         CliCommand::Sweep(args) => command::studies::sweep::sweep(args, registry),
         CliCommand::Compare(args) => command::studies::compare::compare(args, registry),
         CliCommand::Import(ImportCommand::Flink(args)) => {

@@ -7,7 +7,7 @@
 //! In reading order: the types here; `lines` (medians against a number, one line per series);
 //! `shape` (classifies the shape of a line); `phases` (recovery time in its six phases); `work`
 //! (useful work, compared with the formulas); `titles` (titles of line figures); `bars` (variants
-//! side by side); `table` (the numbers, for people and as CSV).
+//! side by side); `trade_off` (cost and recovery time); `table` (the numbers, also as CSV).
 
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
@@ -30,6 +30,7 @@ pub mod table;
 #[cfg(test)]
 mod tests;
 pub mod titles;
+pub mod trade_off;
 pub mod work;
 
 pub use input::FigureInput;
@@ -62,6 +63,39 @@ pub struct Preset {
     pub seeds: u64,
     pub vary: Vec<PresetAxis>,
     pub draw: Drawing,
+    #[serde(default)]
+    pub job: JobQuestion,
+}
+
+/// The way in which `plot` asks a figure's question of another job.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct JobQuestion {
+    /// Key that the job must set. The job then runs as it is written, and not as a model.
+    pub needs: Option<String>,
+    pub set: Vec<String>,
+    /// Least duration of the input, if the figure shows no recovery.
+    pub seconds: Option<f64>,
+    /// Setting for the faults during that input.
+    pub faults: Option<String>,
+    /// Assumptions, for the report.
+    pub note: Option<String>,
+}
+
+/// The meaning of an axis for another job.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum JobAxis {
+    #[default]
+    Same,
+    Omitted,
+    Interval,
+    Load,
+    SpareCapacity,
+    /// Sizes in the same ratios, with the job's own in the middle.
+    State,
+    Sink,
+    Mechanism,
 }
 
 /// An axis of a shipped figure.
@@ -80,6 +114,8 @@ pub struct PresetAxis {
     /// Additional points, placed after `values`.
     #[serde(default)]
     pub points: Vec<GridPoint>,
+    #[serde(default)]
+    pub job: JobAxis,
 }
 
 /// Kind of plot.
@@ -90,6 +126,9 @@ pub enum Drawing {
     Work,
     /// Recovery time, split into its phases.
     Phases,
+    /// Overhead and recovery time. No file asks for it.
+    #[serde(skip)]
+    TradeOff(trade_off::Annotations),
     /// A bar for each point of the only axis, in a panel for each usual measure.
     Bars,
     /// Medians against the first axis, with one line per point of the second axis, and one panel
@@ -198,15 +237,21 @@ impl Drawing {
                 let phases = phases::PHASES.map(|(measure, ..)| measure);
                 [&[Measure::RecoveryTime][..], &phases].concat()
             }
+            Drawing::TradeOff(_) => trade_off::MEASURES.to_vec(),
             Drawing::Bars => bars::MEASURES.to_vec(),
             Drawing::Lines { measures, .. } => measures.clone(),
         }
+    }
+
+    pub fn needs_recovery_time(&self) -> bool {
+        self.measures().iter().any(|measure| measure.phases().is_some())
     }
 
     pub fn plot(&self, input: &FigureInput<'_>) -> Plot {
         match self {
             Drawing::Work => work::plot(input),
             Drawing::Phases => phases::plot(input),
+            Drawing::TradeOff(annotations) => trade_off::plot(input, annotations),
             Drawing::Bars => bars::plot(input),
             Drawing::Lines { measures, says } => lines::plot(input, measures, *says),
         }

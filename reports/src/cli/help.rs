@@ -143,6 +143,13 @@ const SETTINGS: CommandGroup = CommandGroup {
             }],
         },
         CommandHelp {
+            name: "plot",
+            examples: &[CommandExample {
+                purpose: "Draw the trade-off for one failure a day",
+                arguments: "plot example.sql --mtbf 1d",
+            }],
+        },
+        CommandHelp {
             name: "advise",
             examples: &[
                 CommandExample {

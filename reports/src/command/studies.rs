@@ -3,4 +3,5 @@
 pub mod advise;
 pub mod calibrate;
 pub mod compare;
+pub mod plot;
 pub mod sweep;

@@ -1,5 +1,6 @@
 //! Figure of the recovery time, split into its six phases, against a numeric setting.
 
+use stormglass_studies::sweep::SweepResults;
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::GridAxis;
 use stormglass_studies::sweep::statistics::Summary;
@@ -38,12 +39,6 @@ impl RecoveryBreakdown {
         let longest = self.phases.into_iter().zip(PHASES).filter(|(length, _)| *length > least);
         longest.map(|(_, (measure, ..))| measure.label()).collect()
     }
-
-    /// Returns the share of replay and catch-up in the sum of the phase medians.
-    fn reprocessing_share(&self) -> f64 {
-        let [.., replay, catch_up, _] = self.phases;
-        (replay + catch_up) / self.phases.iter().sum::<f64>().max(1e-12)
-    }
 }
 
 pub fn plot(input: &FigureInput<'_>) -> Plot {
@@ -70,53 +65,53 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
         title: title(axis, &known),
         subtitle,
         legend: Vec::new(),
-        panels: vec![panel(axis, &known)],
+        panels: vec![stacked_panel(axis, input.swept, Measure::RecoveryTime, &PHASES)],
         columns: 1,
         notes: input.notes.to_vec(),
     }
 }
 
-fn panel(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> Panel {
-    let parts = PHASES.map(|(measure, colour, hatch)| (measure.label(), colour, hatch));
-    let bars = Vec::from_iter(breakdowns.iter().map(|breakdown| (breakdown.x, breakdown.phases)));
-    let log = Axis::suits_log_scale(bars.iter().map(|(x, _)| *x));
-    let (x, mut layers) = stacked_bars(axis, parts, &bars, log);
-    let totals = breakdowns
-        .iter()
-        .map(|RecoveryBreakdown { x, total, .. }| (*x, total.p50, total.p5, total.p95));
-    let look = SeriesStyle::new(Colour::Ink, Dash::Solid, Mark::Diamond, Hatch::Plain);
-    layers.push(Layer::Marks { points: totals.collect(), look, label: String::new() });
-    let heights = layers.iter().flat_map(Layer::y_values);
-    let y = Axis::linear("recovery time", Measure::RecoveryTime.unit(), heights);
-    Panel { title: String::new(), x, y, layers }
-}
-
-/// Returns the horizontal axis and the layers of bars, each with its x and its parts' heights.
-pub(super) fn stacked_bars<const N: usize>(
+/// Returns a bar of the medians of `parts` for each cell, and a mark with the spread of `total`.
+pub(super) fn stacked_panel(
     axis: &GridAxis,
-    parts: [(&str, Colour, Hatch); N],
-    bars: &[(f64, [f64; N])],
-    log: bool,
-) -> (Axis, Vec<Layer>) {
-    let mut layers = Vec::new();
-    for (part, (label, colour, hatch)) in parts.into_iter().enumerate() {
-        let points = bars.iter().map(|(x, heights)| {
-            let below: f64 = heights[..part].iter().sum();
-            (*x, below, below + heights[part])
-        });
-        let look = SeriesStyle::new(colour, Dash::Solid, Mark::None, hatch);
-        layers.push(Layer::Bars { points: points.collect(), look, label: label.to_string() });
-    }
+    swept: &SweepResults,
+    total: Measure,
+    parts: &[(Measure, Colour, Hatch)],
+) -> Panel {
+    let mut cells = swept.along_first_axis();
+    cells.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+    let places = Vec::from_iter(cells.iter().map(|(x, _)| *x));
+    let is_geometric = matches!(places[..], [a, b, c, ..] if (a * c / (b * b) - 1.0).abs() < 0.01);
+    let log = is_geometric || Axis::suits_log_scale(places.iter().copied());
     // Leave room for half a bar at both ends.
-    let mut x = Axis::covering(&axis.name, axis.unit, log, bars.iter().map(|(x, _)| *x));
-    if let [(first, _), .., (last, _)] = bars {
-        let half_step = 0.45 / (bars.len() - 1) as f64;
+    let mut x = Axis::covering(&axis.name, axis.unit, log, places.iter().copied());
+    if let [first, .., last] = places[..] {
+        let half_step = 0.45 / (places.len() - 1) as f64;
         let (factor, margin) = (libm::pow(last / first, half_step), (last - first) * half_step);
         (x.from, x.to) =
             if log { (first / factor, last * factor) } else { (first - margin, last + margin) };
     }
     x.label += if log { " (logarithmic)" } else { "" };
-    (x, layers)
+    cells.retain(|(_, cell)| cell.summary(total).samples > 0);
+    let (mut layers, mut tops) = (Vec::new(), vec![0.0; cells.len()]);
+    for &(part, colour, hatch) in parts {
+        let mut points = Vec::new();
+        for ((x, cell), top) in cells.iter().zip(&mut tops) {
+            let bottom = *top;
+            *top += cell.summary(part).p50;
+            points.push((*x, bottom, *top));
+        }
+        let look = SeriesStyle::new(colour, Dash::Solid, Mark::None, hatch);
+        layers.push(Layer::Bars { points, look, label: part.label().to_string() });
+    }
+    let totals = cells.iter().map(|(x, cell)| {
+        let Summary { p5, p50, p95, .. } = cell.summary(total);
+        (*x, p50, p5, p95)
+    });
+    let look = SeriesStyle::new(Colour::Ink, Dash::Solid, Mark::Diamond, Hatch::Plain);
+    layers.push(Layer::Marks { points: totals.collect(), look, label: String::new() });
+    let y = Axis::linear(total.label(), total.unit(), layers.iter().flat_map(Layer::y_values));
+    Panel { title: String::new(), x, y, layers }
 }
 
 /// Describes how the recovery time changes along the axis, and which phases dominate.
@@ -130,28 +125,22 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
         .map(|breakdown| to_point(measure, breakdown.x, &breakdown.total))
         .collect();
     let trend = capitalize(&describe_line(measure.label(), measure.unit(), axis, &line));
-    let is_reprocessing = |breakdown: &RecoveryBreakdown| breakdown.reprocessing_share() > 0.5;
-    let first = breakdowns.iter().position(is_reprocessing);
-    match first.filter(|from| breakdowns[*from..].iter().all(is_reprocessing)) {
-        Some(0) => format!("{trend}; most of it is replay and catch-up"),
-        Some(from) => {
-            let x = quantity(breakdowns[from].x, axis.unit);
-            format!("{trend}; from {x} on most of it is replay and catch-up")
-        }
-        None => {
-            let longest = last.longest_phases();
-            let place = match breakdowns.iter().all(|bar| bar.longest_phases() == longest) {
-                true => String::new(),
-                false => format!("at {} ", quantity(last.x, axis.unit)),
-            };
-            match &longest[..] {
-                [] => trend,
-                [only] => format!("{trend}; {place}the longest phase is {only}"),
-                [others @ .., last] => {
-                    let others = others.join(", ");
-                    format!("{trend}; {place}the longest phases are {others} and {last}")
-                }
-            }
+    let longest = last.longest_phases();
+    let place = match breakdowns.iter().all(|bar| bar.longest_phases() == longest) {
+        true => String::new(),
+        false => format!("at {} ", quantity(last.x, axis.unit)),
+    };
+    // Faster tasks may only wait longer for the same commit, so their phases are not the cause.
+    let is_work = |phase: &Measure| longest == [phase.label()];
+    let [.., commit_wait] = last.phases;
+    if commit_wait > 0.0 && [Measure::Replay, Measure::CatchUp].iter().any(is_work) {
+        return format!("{trend}; at {} it lasts until a commit", quantity(last.x, axis.unit));
+    }
+    match &longest[..] {
+        [] => trend,
+        [only] => format!("{trend}; {place}the longest phase is {only}"),
+        [others @ .., last] => {
+            format!("{trend}; {place}the longest phases are {} and {last}", others.join(", "))
         }
     }
 }

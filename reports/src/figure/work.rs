@@ -1,15 +1,13 @@
 //! Figure of useful work against the checkpoint interval, compared with the formulas of Young and
 //! Daly and with the exact formula.
 
-use stormglass_studies::sweep::CellResults;
-use stormglass_studies::sweep::facts::{Measure, SweepFacts};
+use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{GridAxis, Unit};
-use stormglass_studies::sweep::statistics::{Cubic, DataPoint, mean};
-use stormglass_studies::sweep::useful_work::{
-    FormulaParameters, UsefulWorkComparison, compare, fit_optimum,
-};
+use stormglass_studies::sweep::statistics::{DataPoint, mean};
+use stormglass_studies::sweep::useful_work::{FormulaParameters, UsefulWorkComparison, compare};
 
-use super::shape::LineShape;
+use super::shape::differ;
+use super::trade_off::{cost_panel, range_text};
 use crate::figure::input::{FigureInput, with_readable_name};
 use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesStyle, quantity};
 
@@ -22,13 +20,9 @@ pub struct MeasuredWork {
     pub assumptions: FormulaParameters,
     /// Measurement and prediction at each interval, shortest first.
     pub compared: Vec<UsefulWorkComparison>,
-    /// Curve fitted to the measured points, and the interval in seconds at its maximum.
-    pub fitted: Option<(Cubic, f64)>,
     /// Result with an adaptive interval, if that was run: the share of useful work, its standard
     /// error, and the median final interval in seconds.
     pub adaptive: Option<(f64, f64, f64)>,
-    /// Shares of time lost at each interval to checkpoints, downtime and replay.
-    overhead: Vec<(f64, [f64; 3])>,
 }
 
 /// Computes useful work from a sweep over intervals, or returns `None` if the formulas do not apply
@@ -47,24 +41,7 @@ pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
         let (work, error) = mean(&point.samples(Measure::UsefulWork));
         (work, error, point.summary(Measure::Interval).p50)
     });
-    let overhead = points.iter().map(|(x, point)| (*x, overhead(assumptions, point))).collect();
-    Some(MeasuredWork { fitted: fit_optimum(&compared), assumptions, compared, adaptive, overhead })
-}
-
-/// Returns the shares of time lost to checkpoints, to downtime and to replay (the remainder).
-fn overhead(assumptions: FormulaParameters, point: &CellResults) -> [f64; 3] {
-    let mean_over_runs = |measure: &dyn Fn(&SweepFacts) -> f64| {
-        mean(&point.runs.iter().map(|run| measure(&run.facts)).collect::<Vec<_>>()).0
-    };
-    let run_seconds = |facts: &SweepFacts| facts.ended_ns as f64 / 1e9;
-    let checkpoints =
-        mean_over_runs(&|facts| facts.completed as f64 * assumptions.cost / run_seconds(facts));
-    let down = mean_over_runs(&|facts| {
-        let (_, total_ns) = facts.downtime;
-        total_ns as f64 / 1e9 / run_seconds(facts)
-    });
-    let lost = 1.0 - mean(&point.samples(Measure::UsefulWork)).0;
-    [checkpoints, down, (lost - checkpoints - down).max(0.0)]
+    Some(MeasuredWork { assumptions, compared, adaptive })
 }
 
 impl MeasuredWork {
@@ -75,7 +52,6 @@ impl MeasuredWork {
             "young": self.assumptions.young(),
             "daly": self.assumptions.daly(),
             "exact": self.assumptions.optimal_period(),
-            "fitted": self.fitted.map(|(_, best)| best),
             "points": self.compared,
         })
     }
@@ -103,14 +79,14 @@ impl MeasuredWork {
         out + "\n" + &self.verdict() + "\n"
     }
 
-    /// Describes whether the measurements agree with the formula and its optimum, and if not, the
-    /// size and causes of the difference.
+    /// Describes whether the measurements agree with the formula, and if not, the size
+    /// and causes of the difference.
     pub fn verdict(&self) -> String {
         let outliers = self.compared.iter().filter(|point| point.z_score() > 3.0).count();
         let max_of = |measure: &dyn Fn(&UsefulWorkComparison) -> f64| {
             self.compared.iter().map(measure).fold(0.0, f64::max)
         };
-        let agreement = match outliers {
+        match outliers {
             0 => format!(
                 "Measurements agree with the exact formula within 3 standard errors (max {}).",
                 percent(max_of(&|point| point.error))
@@ -124,18 +100,7 @@ impl MeasuredWork {
                 percent(max_of(&|point| point.gap.during_checkpoint)),
                 percent(max_of(&|point| point.gap.extra_downtime)),
             ),
-        };
-        let exact = self.assumptions.optimal_period();
-        let optimum = match self.fitted {
-            Some((_, best)) => format!(
-                " Best interval: {} measured, {} computed ({} apart).",
-                time(best),
-                time(exact),
-                percent((best / exact - 1.0).abs())
-            ),
-            None => String::new(),
-        };
-        agreement + &optimum
+        }
     }
 }
 
@@ -166,7 +131,7 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
         title: title(&analysis),
         subtitle,
         legend: Vec::new(),
-        panels: vec![useful_work_panel(axis, &analysis), overhead_panel(axis, &analysis)],
+        panels: vec![useful_work_panel(axis, &analysis), cost_panel(axis, input.swept)],
         columns: 2,
         notes: input.notes.to_vec(),
     }
@@ -198,14 +163,11 @@ fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
         let look = SeriesStyle::line(Colour::Green, Dash::Long);
         layers.push(Layer::Horizontal { y: work, look, label: "adaptive".to_string() });
     }
-    let mut markers = vec![
+    let markers = [
         (analysis.assumptions.young(), "Young", Colour::Vermillion, Dash::Short),
         (analysis.assumptions.daly(), "Daly", Colour::Purple, Dash::Long),
         (analysis.assumptions.optimal_period(), "exact", Colour::Muted, Dash::Solid),
     ];
-    if let Some((_, best)) = analysis.fitted {
-        markers.push((best, "best measured", Colour::Blue, Dash::Dots));
-    }
     for (x, name, colour, dash) in markers {
         let label = format!("{name} {}", time(x));
         layers.push(Layer::Vertical { x, look: SeriesStyle::line(colour, dash), label });
@@ -223,19 +185,7 @@ fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
     Panel { title: "Useful work".to_string(), x, y, layers }
 }
 
-fn overhead_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
-    let parts = [
-        ("checkpoints", Colour::Vermillion, Hatch::Rising),
-        ("downtime", Colour::Orange, Hatch::Crossed),
-        ("replay", Colour::Sky, Hatch::Falling),
-    ];
-    let (x, layers) = super::phases::stacked_bars(axis, parts, &analysis.overhead, true);
-    let heights = layers.iter().flat_map(Layer::y_values);
-    let y = Axis::linear("share of the task's CPU time", Unit::Share, heights);
-    Panel { title: "Overhead".to_string(), x, y, layers }
-}
-
-/// States which interval gives the most useful work.
+/// Names the intervals that the runs cannot tell from the one with the most useful work.
 pub fn title(analysis: &MeasuredWork) -> String {
     // Compare the lost share, because shares near 1 have only tiny relative differences.
     let loss = |point: &UsefulWorkComparison| DataPoint {
@@ -244,39 +194,14 @@ pub fn title(analysis: &MeasuredWork) -> String {
         error: point.error,
     };
     let line: Vec<DataPoint> = analysis.compared.iter().map(loss).collect();
-    let (Some(first), Some(last)) = (line.first(), line.last()) else {
+    let Some(best) = line.iter().min_by(|a, b| a.y.total_cmp(&b.y)) else {
         return "No data".to_string();
     };
-    let end = line.len() - 1;
-    match LineShape::classify(&line) {
-        LineShape::Flat => format!(
-            "Between {} and {} the checkpoint interval makes no measurable difference",
-            time(first.x),
-            time(last.x)
-        ),
-        LineShape::Slope { from: 0, .. } if first.y < last.y => format!(
-            "Useful work is highest at the shortest interval, {}: failures cost more than \
-             checkpoints",
-            time(first.x)
-        ),
-        LineShape::Slope { to, .. } if to == end && first.y > last.y => format!(
-            "Useful work is highest at the longest interval, {}: checkpoints cost more than \
-             failures",
-            time(last.x)
-        ),
-        LineShape::Slope { from, .. } if first.y < last.y => {
-            format!("Useful work is highest up to a checkpoint interval of {}", time(line[from].x))
-        }
-        LineShape::Slope { to, .. } => {
-            format!("Useful work is highest from a checkpoint interval of {} on", time(line[to].x))
-        }
-        LineShape::Peak(_) => {
-            let best = if first.y < last.y { first } else { last };
-            format!("Useful work is highest at a checkpoint interval of {}", time(best.x))
-        }
-        LineShape::Valley(at) | LineShape::Uneven { low: at, .. } => {
-            let best = analysis.fitted.map_or(line[at].x, |(_, best)| best);
-            format!("Useful work is highest at a checkpoint interval of {}", time(best))
-        }
+    let equals = line.iter().filter(|point| !differ(point, best)).map(|point| point.x);
+    let intervals = range_text(equals.clone(), Unit::Seconds);
+    if equals.count() == line.len() {
+        format!("From {intervals} the checkpoint interval makes no measurable difference")
+    } else {
+        format!("Of the checkpoint intervals tried, useful work is highest at {intervals}")
     }
 }

@@ -68,7 +68,6 @@ pub(super) fn draw<B: DrawingBackend>(
     let row_height = match (columns, rows) {
         _ if bars > 0 => 48.0 + bars as f64 * BAR_ROW_HEIGHT,
         (1, 1) => 430.0,
-        (1, _) => 290.0,
         (_, 1) => 390.0,
         _ => 320.0,
     };
@@ -102,7 +101,8 @@ pub(super) fn draw<B: DrawingBackend>(
         let left = MARGIN + column as f64 * (panel_width + PANEL_GAP);
         let top = header_height + row as f64 * row_height;
         let bottom = top + row_height - 18.0;
-        pen.panel(panel, Frame { left, top, right: left + panel_width, bottom });
+        let aligned = if columns == 1 { &plot.panels[..] } else { std::slice::from_ref(panel) };
+        pen.panel(panel, aligned, Frame { left, top, right: left + panel_width, bottom });
     }
     let notes_top = height - footer_height + 6.0;
     paragraph(&notes, notes_top, note_line, NOTE_SIZE, Weight::Regular, Colour::Muted);
@@ -199,7 +199,8 @@ impl<B: DrawingBackend> Pen<B> {
         self.backend.borrow_mut().draw_rect(from, to, &colour.filled(), true).expect(IN_MEMORY);
     }
 
-    fn panel(&self, panel: &Panel, frame: Frame) {
+    /// Draws a panel with margins that suit all the `aligned` ones.
+    fn panel(&self, panel: &Panel, aligned: &[Panel], frame: Frame) {
         let mut top = frame.top;
         if !panel.title.is_empty() {
             let (at, colour) = ((frame.left, top), Colour::Ink.dark());
@@ -214,11 +215,11 @@ impl<B: DrawingBackend> Pen<B> {
         };
         label(&panel.y.label, (frame.left, top), TOP_LEFT);
         top += 20.0;
-        let y_ticks = ticks(&panel.y, ((frame.bottom - top) / 42.0) as usize);
-        let widths =
-            y_ticks.iter().map(|tick| text_width(&tick.label, LABEL_SIZE, Weight::Regular));
+        let ticks_of = |panel: &Panel| ticks(&panel.y, ((frame.bottom - top) / 42.0) as usize);
+        let (y_ticks, all_ticks) = (ticks_of(panel), aligned.iter().flat_map(ticks_of));
+        let widths = all_ticks.map(|tick| text_width(&tick.label, LABEL_SIZE, Weight::Regular));
         let left = frame.left + widths.fold(0.0, f64::max) + 10.0;
-        let right = frame.right - labels::right_margin(panel);
+        let right = frame.right - aligned.iter().map(labels::right_margin).fold(0.0, f64::max);
         let vertical_labels = labels::layout_vertical_labels(panel, left, right);
         top += vertical_labels.rows as f64 * LINE_HEIGHT + 4.0;
         let inner = Frame { left, top, right, bottom: frame.bottom - 40.0 };

@@ -2,4 +2,5 @@
 
 pub(crate) mod advice;
 pub(crate) mod comparisons;
+pub(crate) mod plots;
 pub(crate) mod sweeps;

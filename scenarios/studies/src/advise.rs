@@ -23,24 +23,21 @@ use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 
 use super::failover::{
-    FailoverStudy, MAX_LOAD, NoRecovery, TriedSettings, idle, peak_load, span, standstill,
-    with_fault,
+    FailoverStudy, MAX_LOAD, NoRecovery, TriedSettings, idle, peak_load, span, with_fault,
 };
-use super::sweep::useful_work::FormulaParameters;
+use super::trade_off::{FIRST_INTERVAL, NEGLIGIBLE_COST, formula};
 
 mod skew;
 mod vertices;
 
 pub use skew::HotTask;
-pub use vertices::measure_vertices;
+pub use vertices::as_vertices;
 
 /// The intervals that can be advised.
 const INTERVALS: [f64; 16] = [
     1.0, 2.0, 5.0, 10.0, 15.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0, 600.0, 900.0,
     1_800.0,
 ];
-/// Interval from which the search starts if the job takes no checkpoints.
-const FIRST_INTERVAL: f64 = 60.0;
 /// The factors by which tasks and workers can grow.
 const GROWTH: [f64; 7] = [1.0, 1.25, 1.5, 2.0, 3.0, 4.0, 8.0];
 /// Limit on the tasks of a vertex, if the job states none.
@@ -117,6 +114,8 @@ pub struct Advice {
     /// If the advice replaces transactional sinks: the nearest settings that keep them.
     pub with_transactions: Option<TriedSettings>,
     pub hot_task: Option<HotTask>,
+    /// Seconds of overhead per day, by the account of time: today, and as advised.
+    pub lost_per_day: [Option<f64>; 2],
 }
 
 /// The parts of [`Advice`] that are found for one kind of sink.
@@ -173,17 +172,6 @@ impl TriedSettings {
         let steady = self.steady.as_ref().ok().filter(|steady| steady.is_transactional)?;
         Some(steady.commit_wait + self.worst.map_or(0.0, |worst| worst.resumed))
     }
-
-    /// Returns the seconds that are lost per day to checkpoints, downtime and repeated work.
-    pub fn lost_per_day(&self, mtbf: Span) -> Option<f64> {
-        let steady = self.steady.as_ref().ok()?;
-        let formula = formula(&self.scenario, mtbf, self.outages?.resumed + steady.checkpoint);
-        Some(86_400.0 * (1.0 - formula.useful_work(steady.period)))
-    }
-}
-
-fn formula(scenario: &Scenario, mtbf: Span, restart: f64) -> FormulaParameters {
-    FormulaParameters { cost: standstill(scenario), mtbf: mtbf.as_secs_f64(), restart }
 }
 
 /// Returns the scenario with a checkpoint interval, or `None` if that changes nothing.
@@ -390,12 +378,12 @@ impl<'a> Adviser<'a> {
     /// leaves the rest for a failure.
     fn longest_interval(&self, known: &TriedSettings) -> f64 {
         let steady = known.steady.as_ref().ok().filter(|_| known.shortfall.is_none());
-        let formula = formula(&known.scenario, self.goals.mtbf, 0.0);
+        let formula = formula(&known.scenario, self.goals.mtbf);
         let interval = if known.interval() > 0.0 { known.interval() } else { FIRST_INTERVAL };
         // A longer interval repeats more records, and is not worth less than 1 % of the time.
         let optimum = formula
             .optimal_period()
-            .min(interval.max(100.0 * formula.cost))
+            .min(interval.max(formula.cost / NEGLIGIBLE_COST))
             .max(steady.map_or(0.0, |steady| 3.0 * steady.checkpoint));
         let latency = usable(self.goals.max_latency) * 0.999;
         let limit = match !known.transactional_sinks().is_empty() {
@@ -517,6 +505,7 @@ impl<'a> Adviser<'a> {
             tried.push(TriedLever { lever: Lever::Bandwidth, result, is_kept: false });
         }
         Ok(Advice {
+            lost_per_day: [self.lost_per_day(&today)?, self.lost_per_day(&advised)?],
             false_suspicions: self.false_suspicions(&advised.scenario)?,
             hot_task: self.hot_task(&today)?,
             advised: self.confirm(advised.scenario)?,
@@ -526,6 +515,14 @@ impl<'a> Adviser<'a> {
             tried,
             with_transactions,
         })
+    }
+
+    fn lost_per_day(&self, settings: &TriedSettings) -> Result<Option<f64>, Diagnostic> {
+        if settings.worst.is_err() {
+            return Ok(None);
+        }
+        let share = self.study.overhead(&settings.scenario, self.goals.mtbf)?;
+        Ok(share.map(|share| share * Span::hours(24).as_secs_f64()))
     }
 
     /// Whether the goals are missed, and may be met without transactions.
@@ -755,34 +752,5 @@ impl<'a> Adviser<'a> {
             with_fault(&idle(scenario)?, (every * (PAUSES + 2)).as_secs_f64(), Some(fault))?;
         let outcome = self.study.setup(&scenario)?.run();
         Ok(outcome.detection.wrong)
-    }
-
-    /// Simulates the advised settings at several intervals around today's and the advised one.
-    ///
-    /// # Errors
-    /// If the scenario is invalid.
-    pub fn curve(
-        &self,
-        Advice { today, advised, .. }: &Advice,
-    ) -> Result<Vec<TriedSettings>, Diagnostic> {
-        let from = advised.interval() / 4.0;
-        let from = if today.interval() > 0.0 { from.min(today.interval()) } else { from };
-        let to = (advised.interval() * 3.0).max(today.interval());
-        let to = to.min(self.goals.transaction_timeout.as_secs_f64() * 0.9).max(from);
-        // Five intervals on a logarithmic scale, except those close to the advised one.
-        let intervals = (0..5).map(|step| from * libm::pow(to / from, f64::from(step) / 4.0));
-        let others =
-            intervals.filter(|interval| !(0.75..1.33).contains(&(interval / advised.interval())));
-        let (mut points, mut unknown) = (vec![advised.clone()], Vec::new());
-        for interval in others {
-            let Some(scenario) = with_interval(&advised.scenario, interval)? else { continue };
-            match self.known(&scenario) {
-                Some(_) => points.push(self.complete(scenario)?),
-                None => unknown.push(scenario),
-            }
-        }
-        points.extend(self.study.measure_all(&unknown)?);
-        points.sort_by_key(|settings| settings.scenario.checkpoint.interval);
-        Ok(points)
     }
 }

@@ -12,8 +12,11 @@ use std::sync::{Arc, Mutex};
 
 use serde::Serialize;
 use stormglass_api::topology::Topology;
+use stormglass_cluster::cluster::control::CheckpointTimer;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenario, StateBackend};
+use stormglass_format::scenario::{
+    ActionKind, ClusterSettings, InputSource, Override, Scenario, StateBackend,
+};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{
     Cause, ComponentFacts, RecoveryFacts, RestartFacts, RunOutcome, Shortfall, Verdict,
@@ -31,19 +34,21 @@ mod scheduling;
 mod shared_run;
 mod steady;
 
-pub(crate) use model::standstill;
+pub(crate) use model::{MIN_STANDSTILL, checkpoint_time, standstill};
 pub(crate) use scheduling::idle;
 use scheduling::{SchedulingSettings, SchedulingTimes};
 use shared_run::SharedRun;
+use steady::LEAD_SHARE;
+pub(crate) use steady::completed_checkpoints;
 
 /// Number of evenly spread moments. It is prime, so that they meet all phases of round intervals.
 pub const MOMENTS: usize = 7;
 /// Highest load at which a job is taken to catch up.
 pub const MAX_LOAD: f64 = 0.97;
 /// Number of times that a run is tried, each with a longer input.
-const ATTEMPTS: usize = 3;
+pub(crate) const ATTEMPTS: usize = 3;
 /// Longest input.
-const MAX_SECS: f64 = 12.0 * 3_600.0;
+pub(crate) const MAX_SECS: f64 = 12.0 * 3_600.0;
 
 /// The way in which a worker is lost. Another is ready after `cluster.restart-delay`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
@@ -53,6 +58,23 @@ pub enum WorkerLoss {
     Process,
     /// The machine falls silent, and its disk is lost.
     Machine,
+}
+
+impl WorkerLoss {
+    /// Returns the kind that is most like the first fault of a scenario.
+    pub fn of(scenario: &Scenario) -> WorkerLoss {
+        match scenario.faults.first().map(|fault| fault.action.kind()) {
+            Some(ActionKind::Crash) => WorkerLoss::Process,
+            _ => WorkerLoss::Machine,
+        }
+    }
+
+    pub const fn noun(self) -> &'static str {
+        match self {
+            WorkerLoss::Process => "killed worker",
+            WorkerLoss::Machine => "lost machine",
+        }
+    }
 }
 
 /// A job without faults, after its first checkpoint.
@@ -137,9 +159,21 @@ impl Outage {
         self.recovery - self.commit_wait
     }
 
-    /// Returns the same failure, if the tasks catch up just after a trigger. That moment is a
-    /// matter of chance, because Flink's timer keeps ticking during all failovers but the first.
+    /// Returns the same failure, if the tasks catch up just after a trigger, where that can happen.
+    /// With a timer that starts anew at a restart, a longer replay only shortens the wait, until
+    /// the tasks miss that trigger. The ticks of the other timers are a matter of chance.
     fn with_longest_commit_wait(self, steady: &SteadyState) -> Outage {
+        let job = &steady.scenario;
+        let starts_anew = matches!(
+            job.checkpoint.timer,
+            CheckpointTimer::FullInterval | CheckpointTimer::FlinkAdaptive
+        );
+        // A failure can come a little later than a simulated one, and be detected later.
+        let backlog = LEAD_SHARE * steady.period + job.cluster.heartbeat_interval.as_secs_f64();
+        let delay = backlog * peak_load(job) / steady.spare_capacity();
+        if starts_anew && self.commit_wait > steady.checkpoint + delay {
+            return self;
+        }
         let commit_wait = self.commit_wait.max(steady.commit_wait);
         Outage { recovery: self.caught_up() + commit_wait, commit_wait, ..self }
     }
@@ -216,10 +250,10 @@ impl TriedSettings {
 }
 
 pub struct FailoverStudy<'a> {
-    registry: &'a Registry,
-    loss: WorkerLoss,
+    pub registry: &'a Registry,
+    pub loss: WorkerLoss,
     /// Number of parallel simulations; at least one.
-    jobs: usize,
+    pub(crate) jobs: usize,
     /// Called before each long simulation.
     on_run: &'a (dyn Fn(&Scenario) + Sync),
     scheduling: Mutex<Vec<(SchedulingSettings, Option<SchedulingTimes>)>>,
@@ -242,7 +276,7 @@ pub fn bottleneck(scenario: &Scenario) -> (&str, f64) {
 
 /// Returns the share of the time for which the busiest task, or the cores of the busiest machine,
 /// have work. Only a run shows other limits: see [`TriedSettings::load`].
-pub(super) fn peak_load(scenario: &Scenario) -> f64 {
+pub fn peak_load(scenario: &Scenario) -> f64 {
     bottleneck(scenario).1.max(scenario.core_load())
 }
 
@@ -264,7 +298,10 @@ pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<Override> {
 }
 
 /// Returns a scenario with an input of this duration, no backlog, and at most this fault.
-pub(super) fn with_fault(
+///
+/// # Errors
+/// If the scenario is invalid.
+pub fn with_fault(
     scenario: &Scenario,
     seconds: f64,
     fault: Option<TreeNode>,
@@ -405,7 +442,10 @@ impl<'a> FailoverStudy<'a> {
     }
 
     /// Returns the topology, without generating the input.
-    fn topology(&self, scenario: &Scenario) -> Result<Arc<Topology>, Diagnostic> {
+    ///
+    /// # Errors
+    /// If the scenario is invalid.
+    pub fn topology(&self, scenario: &Scenario) -> Result<Arc<Topology>, Diagnostic> {
         Ok(self.setup(&with_fault(&idle(scenario)?, 10.0, None)?)?.topology.clone())
     }
 
@@ -432,29 +472,6 @@ impl<'a> FailoverStudy<'a> {
             outages: None,
             is_estimate: false,
         })
-    }
-
-    /// Simulates several settings in parallel, each with its worst and its median failure.
-    pub(crate) fn measure_all(
-        &self,
-        scenarios: &[Scenario],
-    ) -> Result<Vec<TriedSettings>, Diagnostic> {
-        let run = |index: u64| -> Result<TriedSettings, Diagnostic> {
-            // With a shared cache, results could depend on the order of the threads.
-            let known = self.scheduling.lock().expect("a panic ends the study").clone();
-            let jobs = (self.jobs / scenarios.len()).max(1);
-            let study = FailoverStudy { jobs, scheduling: Mutex::new(known), ..*self };
-            let mut settings =
-                study.interpolate(study.probe(scenarios[index as usize].clone())?)?;
-            settings.drop_run();
-            Ok(settings)
-        };
-        let mut all = Vec::new();
-        campaign::run(&run, self.jobs, 0..scenarios.len() as u64, &|_| true, |settings| {
-            all.push(settings);
-            Next::Continue
-        })?;
-        Ok(all)
     }
 
     /// Simulates the failure with the oldest checkpoint. Adds the slowest scheduling and commit.

@@ -5,6 +5,7 @@
 //! * [`sweep`]: how do the metrics change over a grid of settings, or among variants with the same
 //!   faults?
 //! * [`failover`]: how long does a job need to recover from the loss of a worker?
+//! * [`trade_off`]: what does each checkpoint interval cost a job, and how long is its recovery?
 //! * [`advise`]: which are the cheapest settings that meet goals for recovery time and latency?
 //! * [`calibrate`]: do simulated failures match measured ones?
 //! * [`planted_bugs`]: which scenario and which invariant catch each planted bug?
@@ -20,3 +21,4 @@ pub mod failure;
 pub mod lineage;
 pub mod planted_bugs;
 pub mod sweep;
+pub mod trade_off;

@@ -24,7 +24,7 @@
 //!
 //! In reading order: [`grid`] defines the varied settings, and [`variant`] the scenario of a cell;
 //! [`facts`] has the metrics stored per run and the measures that can be plotted; [`statistics`]
-//! summarizes samples and fits curves;
+//! summarizes samples;
 //! [`useful_work`] compares measured useful work with the formulas.
 
 use std::ops::Range;
@@ -162,7 +162,7 @@ impl Sweep {
         self.runs_per_cell().saturating_mul(self.cells.len() as u64)
     }
 
-    fn runs_per_cell(&self) -> u64 {
+    pub(crate) fn runs_per_cell(&self) -> u64 {
         self.seeds.end - self.seeds.start
     }
 
@@ -235,7 +235,7 @@ impl Sweep {
         Ok(runs)
     }
 
-    fn run_cell(&self, mut setup: Setup, cell: usize, recovery_time: bool) -> SweepRun {
+    pub(crate) fn run_cell(&self, mut setup: Setup, cell: usize, recovery_time: bool) -> SweepRun {
         setup.record.recovery_time = recovery_time;
         setup.bugs.extend(&self.bugs);
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));

@@ -1,7 +1,7 @@
 //! `advise`: recommends the cheapest settings that meet goals for recovery time and latency.
 //!
 //! This file runs the search. `numbers` makes a scenario of flags, `page` formats the advice as
-//! text, `causes` says what limits the job, and `figure` plots the advice.
+//! text, and `causes` says what limits the job.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,24 +10,27 @@ use std::sync::Arc;
 use clap::Args;
 use serde_json::json;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{ActionKind, Override, RecoveryMechanism, Scenario};
+use stormglass_format::scenario::{Override, RecoveryMechanism, Scenario};
 use stormglass_harness::help::heading;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
-use stormglass_studies::advise::{Adviser, Goals, measure_vertices};
+use stormglass_studies::advise::{Advice, Adviser, Goals, as_vertices};
+use stormglass_studies::campaign::Next;
 use stormglass_studies::failover::{FailoverStudy, TriedSettings, WorkerLoss};
+use stormglass_studies::sweep::SweepResults;
 use stormglass_topologies::Registry;
 
+use super::plot::{DEFAULT_SEEDS, plan_trade_off};
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::figure::{Drawing, FigureInput, calibration_note};
 use crate::files;
 use crate::page::Terminal;
-use crate::plot::{png, svg};
+use crate::plot::{Plot, png, svg};
 
 pub mod causes;
-mod figure;
 mod numbers;
 pub mod page;
 
@@ -131,14 +134,12 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
-    let is_crash =
-        given.faults.first().is_some_and(|fault| fault.action.kind() == ActionKind::Crash);
-    let loss =
-        args.failure.unwrap_or(if is_crash { WorkerLoss::Process } else { WorkerLoss::Machine });
+    let loss = args.failure.unwrap_or(WorkerLoss::of(&given));
     let (status, is_measured) = (StatusLine::start(), given.topology.vertices.is_empty());
     status.show("advise: measuring the job");
     let has_operations = !given.operations.is_empty();
-    let mut scenario = if is_measured { measure_vertices(setup)? } else { given };
+    let mut scenario =
+        if is_measured { as_vertices(&given, registry, &|file| inputs.load(file))? } else { given };
     if let Some(timeout) =
         args.transaction_timeout.filter(|_| scenario.origin.has_key("sink.transaction-timeout"))
     {
@@ -168,19 +169,38 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     let mut result =
         CommandResult::new(text, if is_met { ExitStatus::Holds } else { ExitStatus::Broken });
     let Some(folder) = &args.out else { return Ok(result) };
-    let plot = figure::plot(&page, &adviser.curve(&advice)?);
-    let outputs = [
+    let mut outputs = vec![
         ("scenario.toml", scenario_file(&adviser.study, &advice.advised, "The advised")?),
         ("today.toml", scenario_file(&adviser.study, &advice.today, "Today's")?),
         ("config.yaml", page.config_lines().into_bytes()),
-        ("figure.svg", svg(&plot).into_bytes()),
-        ("figure.png", png(&plot)),
         ("advice.json", to_json(&page).into_bytes()),
     ];
+    if advice.advised.worst.is_ok() {
+        status.show("advise: simulating other intervals for the figure");
+        let plot = figure(&adviser.study, &page)?;
+        outputs.extend([("figure.svg", svg(&plot).into_bytes()), ("figure.png", png(&plot))]);
+    }
     result.record_write_error(
         outputs.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes)),
     );
     Ok(result)
+}
+
+/// Returns the figure of `plot` for the advised settings.
+fn figure(study: &FailoverStudy<'_>, page: &AdvicePage<'_>) -> Result<Plot, Diagnostic> {
+    let Advice { today, advised, .. } = page.advice;
+    let (scenario, mtbf) = (&advised.scenario, page.goals.mtbf);
+    let (sweep, mut annotations) = plan_trade_off(study, scenario, mtbf, DEFAULT_SEEDS)?;
+    annotations.subtitle = format!("For your goals: {}. {}", page.title(), annotations.subtitle);
+    annotations.settings =
+        vec![("today's interval", today.interval()), (page.advised_label(), advised.interval())];
+    let mut rows = Vec::new();
+    study.sweep(&sweep, mtbf, |run| {
+        rows.push(run.row);
+        Next::Continue
+    })?;
+    let (swept, notes) = (&SweepResults::new(&sweep.grid, rows), &[calibration_note(scenario)]);
+    Ok(Drawing::TradeOff(annotations).plot(&FigureInput { swept, scenario, notes }))
 }
 
 fn scenario_file(
@@ -199,7 +219,7 @@ fn scenario_file(
 }
 
 fn to_json(page: &AdvicePage<'_>) -> String {
-    let candidate = |settings: &TriedSettings| {
+    let candidate = |settings: &TriedSettings, lost_per_day: Option<f64>| {
         json!({
             "interval": settings.interval(),
             "heartbeat_timeout": settings.scenario.cluster.heartbeat_timeout.as_secs_f64(),
@@ -211,22 +231,23 @@ fn to_json(page: &AdvicePage<'_>) -> String {
             "recovery": settings.outages
                 .map_or(json!({ "worst": settings.worst.ok() }), |outages| json!(outages)),
             "no_recovery": settings.worst.err(),
-            "lost_per_day": settings.lost_per_day(page.goals.mtbf),
+            "lost_per_day": lost_per_day,
             "estimated": settings.is_estimate,
             "meets_goals": page.goals.are_met(settings),
         })
     };
     let tried = page.advice.tried.iter().map(|trial| {
-        let result = candidate(&trial.result);
+        let result = candidate(&trial.result, None);
         json!({ "change": trial.lever, "kept": trial.is_kept, "result": result })
     });
     crate::command::to_json(&json!({
         "title": page.title(),
         "changes": page.changes(),
         "hot_task": page.advice.hot_task,
-        "with_transactions": page.advice.with_transactions.as_ref().map(candidate),
-        "today": candidate(&page.advice.today),
-        "advised": candidate(&page.advice.advised),
+        "with_transactions": page.advice.with_transactions.as_ref()
+            .map(|settings| candidate(settings, None)),
+        "today": candidate(&page.advice.today, page.advice.lost_per_day[0]),
+        "advised": candidate(&page.advice.advised, page.advice.lost_per_day[1]),
         "tried": tried.collect::<Vec<_>>(),
         "causes": BTreeMap::from_iter(page.causes()),
         "warnings": page.warnings(),

@@ -57,7 +57,12 @@ pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult,
     let load = |cell: usize, file: &str| files[cell].load(file);
     sweep.run(registry, &load, crate::command::job_count(args.jobs), &|_| true, |run| {
         record_progress(&mut progress, &run);
-        add_run(run, &mut report, &mut warned, folder);
+        for (name, text) in Names::new(&run.scenario, &run.topology).warnings(&run.outcome) {
+            if warned.insert((run.row.cell, name)) {
+                report.notes.push(("warning", first_with(&run, &text)));
+            }
+        }
+        add_run(run, &mut report, folder);
         let is_late = args.time_limit.is_some_and(|limit| start.elapsed() >= limit);
         if is_late || signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
     })?;
@@ -103,17 +108,14 @@ fn note_variants(sweep: &Sweep, report: &mut SweepReport<'_>) {
     }
 }
 
-/// Adds a run to the report. The first of a variant with a warning or a verdict gets a note.
-fn add_run(
-    run: SweepRun,
-    report: &mut SweepReport<'_>,
-    warned: &mut BTreeSet<(usize, String)>,
-    folder: Option<&Path>,
-) {
+fn first_with(run: &SweepRun, text: &str) -> String {
+    format!("{}, first with seed {}: {text}", run.row.at.join(", "), run.row.seed)
+}
+
+/// Adds a run to the report. The first of a variant with a verdict gets a note.
+pub(super) fn add_run(run: SweepRun, report: &mut SweepReport<'_>, folder: Option<&Path>) {
     let (row, names) = (&run.row, Names::new(&run.scenario, &run.topology));
-    let mut note = |label, text: String| {
-        report.notes.push((label, format!("{}, first with seed {}: {text}", row.at[0], row.seed)));
-    };
+    let mut note = |label, text: String| report.notes.push((label, first_with(&run, &text)));
     let point = &mut report.swept.points[row.cell];
     let is_first = point.runs.iter().all(|earlier| earlier.facts.verdict != row.facts.verdict);
     match &run.outcome.verdict {
@@ -126,11 +128,6 @@ fn add_run(
         }
         _ => {}
     }
-    for (name, sentence) in names.warnings(&run.outcome) {
-        if warned.insert((row.cell, name)) {
-            note("warning", sentence);
-        }
-    }
     point.runs.push(run.row);
 }
 
@@ -138,8 +135,11 @@ fn add_run(
 fn save_case(run: &SweepRun, folder: Option<&Path>) -> Result<String, Diagnostic> {
     let path = files::case_path(&run.outcome);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let label =
-        run.row.at[0].replace(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c), "-");
+    let label = run
+        .row
+        .at
+        .join("-")
+        .replace(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c), "-");
     let name = name.replace(".case.json", &format!("-{label}.case.json"));
     let path = folder.map_or_else(|| path.with_file_name(&name), |folder| folder.join(&name));
     files::write_case(&Case::new(&run.scenario, &run.outcome)?, &path)?;

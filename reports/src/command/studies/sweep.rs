@@ -50,7 +50,7 @@ pub struct SweepArgs {
     /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
     #[arg(required_unless_present_any = ["figure", "figures"], conflicts_with = "figure")]
     pub scenario: Option<String>,
-    /// A shipped figure, with its own scenario, grid and plot (see --figures)
+    /// A shipped figure, with its own scenario, grid and plot; `plot` draws it for your job
     #[arg(long, value_name = "NAME", conflicts_with = "measure", help_heading = "Grid")]
     pub figure: Option<String>,
     /// List the shipped figures
@@ -129,7 +129,8 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     };
     manifest.check_rows(&rows, &path)?;
     // Keep measuring as the folder's original request did, so that all rows are comparable.
-    sweep.recovery_time = <Manifest as folder::Manifest>::read(&path)?.needs_recovery_time();
+    sweep.recovery_time =
+        <Manifest as folder::Manifest>::read(&path)?.drawing.needs_recovery_time();
     if let Some(last) = rows.last() {
         note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
         // Repeat the last stored run, to notice a change of the code since then.

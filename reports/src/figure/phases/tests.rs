@@ -21,14 +21,11 @@ fn the_title_says_how_recoveries_grow_and_what_they_are_made_of() {
     ];
     assert_eq!(
         title(&axis(), &[short, middle, long]),
-        "Recovery time rises from 7.6 s to 20.6 s as the interval grows from 1 s to 10 s; from 5 s \
-         on most of it is replay and catch-up"
+        "Recovery time rises from 7.6 s to 20.6 s as the interval grows from 1 s to 10 s; at 10 s \
+         the longest phases are replay and catch-up"
     );
-    assert_eq!(
-        title(&axis(), &[middle, long]),
-        "Recovery time rises from 11.6 s to 20.6 s as the interval grows from 5 s to 10 s; most of \
-         it is replay and catch-up"
-    );
+    let committed = title(&axis(), &[middle, recoveries(10.0, [1.0, 0.1, 0.5, 6.0, 3.0, 1.0])]);
+    assert!(committed.ends_with("; at 10 s it lasts until a commit"), "{committed}");
     assert_eq!(
         title(&axis(), &[short, recoveries(10.0, [5.0, 0.1, 0.5, 1.2, 1.0])]),
         "Recovery time is 7.6 s to 7.8 s at each interval tried; the longest phase is detection"

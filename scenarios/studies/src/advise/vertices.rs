@@ -1,28 +1,45 @@
 //! Describes any job by `topology.vertices`, so that it can run for any time at any scale.
 
 use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
 use stormglass_api::ids::ComponentId;
 use stormglass_api::topology::{Component, ComponentKind, Grouping};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Exchange, Scenario, Vertex};
+use stormglass_format::scenario::{Exchange, RecoveryMechanism, Scenario, Vertex};
+use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::recording::CheckpointEnd;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Size};
+use stormglass_topologies::Registry;
+
+use crate::sweep::variant::Variant;
 
 /// The keys that describe the cluster, and not the job or its services.
 const CLUSTER_KEYS: &str = "\
     name guarantee restart-strategy cluster checkpoint store flow network disk \
     raft clock calibration state.backend state.incremental state.max-files state.local-recovery \
-    sink.transaction-timeout";
+    sink.transaction-timeout recovery acking changelog active-replication replay";
 
 /// Runs a job without faults, and returns its cluster with vertices that have the measured rates,
 /// skew and largest state.
 ///
 /// # Errors
 /// If the run completes no checkpoint.
-pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
+pub fn as_vertices(
+    job: &Scenario,
+    registry: &Registry,
+    load: &(dyn Fn(&str) -> Result<InputFile, String> + Sync),
+) -> Result<Scenario, Diagnostic> {
+    let mut setup = Setup::new(&Arc::new(job.clone()), registry, load, 0)?;
+    let job = setup.scenario.clone();
+    // Only checkpoints tell the size of the state.
+    if !job.recovery.takes_checkpoints() {
+        let variant = Variant::recovery(&job, RecoveryMechanism::Checkpoints, registry)?;
+        setup = Setup::new(&variant.scenario, registry, load, 0)?;
+    }
     setup.plan.faults.clear();
     let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
     let outcome = setup.recording(|record| record.history = true).run();
@@ -47,7 +64,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
     // Four significant digits.
     let round = |value: f64| format!("{value:.3e}").parse().unwrap_or(value);
     for key in CLUSTER_KEYS.split(' ') {
-        if let Some(value) = scenario.origin.document().and_then(|tree| tree.find(key)) {
+        if let Some(value) = job.origin.document().and_then(|tree| tree.find(key)) {
             let mut value = value.clone();
             if key == "cluster" {
                 let entries = value.entries().iter();

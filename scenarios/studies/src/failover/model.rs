@@ -16,7 +16,7 @@ use super::{
 };
 
 /// Least time for which a checkpoint is taken to stop processing.
-const MIN_STANDSTILL: f64 = 0.01;
+pub(crate) const MIN_STANDSTILL: f64 = 0.01;
 /// Multiple of its formula that a checkpoint can take without any time for alignment.
 const OVERHEAD: f64 = 1.25;
 /// Share of a recovery by which the estimate for a moment may differ from its simulation.
@@ -45,7 +45,7 @@ fn working_machines(Scenario { cluster, .. }: &Scenario) -> f64 {
     cluster.workers.saturating_sub(cluster.spares / cluster.slots).max(1).into()
 }
 
-fn checkpoint_time(scenario: &Scenario) -> f64 {
+pub(crate) fn checkpoint_time(scenario: &Scenario) -> f64 {
     let Scenario { state, checkpoint, topology, .. } = scenario;
     let is_incremental = state.incremental || state.backend == StateBackend::Remote;
     let interval = checkpoint.interval.max(checkpoint.min_pause).as_secs_f64();
@@ -128,7 +128,7 @@ impl TriedSettings {
 
 impl FailoverStudy<'_> {
     /// Returns the time from the scheduling of the tasks until they run.
-    pub(super) fn restore_time(&self, scenario: &Scenario) -> f64 {
+    pub(crate) fn restore_time(&self, scenario: &Scenario) -> f64 {
         let Scenario { state, cluster, topology, .. } = scenario;
         let (mut bytes, mut per_task, workers) = (0.0, 0.0, working_machines(scenario));
         for (name, flow) in scenario.vertex_flows() {
@@ -180,8 +180,11 @@ impl FailoverStudy<'_> {
         let [before, after] = [&old.scenario, scenario].map(|job| self.restore_time(job));
         let resumed = scheduled + rescaled(known.resumed - known.scheduled, before, after);
         let at = steady.latest_at;
-        let recovery = resumed + known.catch_up_factor(old) * steady.catch_up_time(at, resumed);
-        let worst = Outage { at, scheduled, resumed, recovery, commit_wait: 0.0, ..known };
+        let catch_up = known.catch_up_factor(old) * steady.catch_up_time(at, resumed);
+        let until_trigger = (-catch_up).rem_euclid(steady.period);
+        let commit_wait = (until_trigger + steady.checkpoint).min(steady.commit_wait);
+        let recovery = resumed + catch_up + commit_wait;
+        let worst = Outage { at, scheduled, resumed, recovery, commit_wait, ..known };
         let worst = Ok(worst.with_longest_commit_wait(&steady));
         Ok(Some(TriedSettings { steady: Ok(steady), worst, ..estimate }))
     }

@@ -42,7 +42,7 @@ fn duration(times: &CheckpointTimes) -> f64 {
 }
 
 /// Returns the completed checkpoints from the first one that has all state.
-fn completed_checkpoints(outcome: &RunOutcome) -> Vec<CheckpointTimes> {
+pub(crate) fn completed_checkpoints(outcome: &RunOutcome) -> Vec<CheckpointTimes> {
     let mut completed = Vec::new();
     for checkpoint in outcome.recording.iter().flat_map(|recording| &recording.checkpoints) {
         if let Some((end, CheckpointEnd::Completed { .. })) = checkpoint.end {

@@ -1,4 +1,4 @@
-//! Summary statistics and curve fitting.
+//! Summary statistics.
 //!
 //! `statrs` uses the platform's transcendental functions; these results are equal on all machines.
 
@@ -128,87 +128,4 @@ pub struct DataPoint {
     pub y: f64,
     /// Standard error of `y`; 0 if unknown.
     pub error: f64,
-}
-
-/// A cubic polynomial in `ln(x)`, fitted to data points.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Cubic {
-    /// Coefficients of the powers 0 to 3 of `(ln(x) - centre) / scale`.
-    coefficients: [f64; 4],
-    centre: f64,
-    scale: f64,
-    /// Minimum and maximum `x` of the data points.
-    x_range: (f64, f64),
-}
-
-impl Cubic {
-    /// Number of steps in the search for the maximum.
-    const STEPS: usize = 2_000;
-
-    /// Fits by least squares, weighted by inverse variance if all errors are known. Returns `None`
-    /// for fewer than four distinct `x` values.
-    pub fn fit(points: &[DataPoint]) -> Option<Cubic> {
-        let logs: Vec<f64> = points.iter().map(|point| libm::log(point.x)).collect();
-        let low = logs.iter().copied().fold(f64::INFINITY, f64::min);
-        let high = logs.iter().copied().fold(f64::NEG_INFINITY, f64::max);
-        let (centre, scale) = ((low + high) / 2.0, (high - low) / 2.0);
-        let errors_known = points.iter().all(|point| point.error > 0.0);
-        let (mut matrix, mut right) = ([[0.0; 4]; 4], [0.0; 4]);
-        for (point, log) in points.iter().zip(&logs) {
-            let z = (log - centre) / scale;
-            let powers = [1.0, z, z * z, z * z * z];
-            let weight = if errors_known { 1.0 / (point.error * point.error) } else { 1.0 };
-            for row in 0..4 {
-                right[row] += weight * powers[row] * point.y;
-                for column in 0..4 {
-                    matrix[row][column] += weight * powers[row] * powers[column];
-                }
-            }
-        }
-        let coefficients = solve(matrix, right).filter(|_| scale > 0.0)?;
-        Some(Cubic { coefficients, centre, scale, x_range: (libm::exp(low), libm::exp(high)) })
-    }
-
-    pub fn value_at(&self, x: f64) -> f64 {
-        let z = (libm::log(x) - self.centre) / self.scale;
-        let [a, b, c, d] = self.coefficients;
-        a + z * (b + z * (c + z * d))
-    }
-
-    /// Returns the `x` within the range of the data points at which the curve is highest.
-    pub fn argmax(&self) -> f64 {
-        let (low, high) = self.x_range;
-        let x = |step: usize| low * libm::pow(high / low, step as f64 / Self::STEPS as f64);
-        let steps = (0..=Self::STEPS).map(x);
-        steps
-            .max_by(|a, b| self.value_at(*a).total_cmp(&self.value_at(*b)))
-            .expect("there are steps")
-    }
-}
-
-/// Solves four linear equations by Gaussian elimination; `None` if the matrix is singular.
-fn solve(mut matrix: [[f64; 4]; 4], mut right: [f64; 4]) -> Option<[f64; 4]> {
-    for column in 0..4 {
-        let size = |row: &usize| libm::fabs(matrix[*row][column]);
-        let pivot = (column..4).max_by(|a, b| size(a).total_cmp(&size(b)))?;
-        let scale = matrix[0][0].max(f64::MIN_POSITIVE);
-        let tolerance = scale * 1e-12;
-        if size(&pivot).is_nan() || size(&pivot) <= tolerance {
-            return None;
-        }
-        matrix.swap(column, pivot);
-        right.swap(column, pivot);
-        for row in column + 1..4 {
-            let factor = matrix[row][column] / matrix[column][column];
-            let above = matrix[column];
-            matrix[row].iter_mut().zip(above).for_each(|(cell, above)| *cell -= factor * above);
-            right[row] -= factor * right[column];
-        }
-    }
-    let mut unknowns = [0.0; 4];
-    for row in (0..4).rev() {
-        let known: f64 = (row + 1..4).map(|column| matrix[row][column] * unknowns[column]).sum();
-        unknowns[row] = (right[row] - known) / matrix[row][row];
-    }
-    Some(unknowns)
 }

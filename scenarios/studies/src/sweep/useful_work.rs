@@ -16,7 +16,7 @@ use stormglass_sim::time::Instant;
 
 use super::CellResults;
 use super::facts::{Measure, SweepFacts};
-use super::statistics::{Cubic, DataPoint, mean};
+use super::statistics::mean;
 
 #[cfg(test)]
 mod tests;
@@ -181,14 +181,4 @@ fn estimate_gap(
         during_checkpoint: (checkpoint_time - cost).max(0.0) * share / cycle,
         extra_downtime: extra_downtime * assumptions.useful_work(interval) / cycle,
     }
-}
-
-/// Fits a curve to the measurements. Returns the curve and the interval, in seconds, at which it
-/// peaks; `None` for fewer than four points.
-pub fn fit_optimum(compared: &[UsefulWorkComparison]) -> Option<(Cubic, f64)> {
-    let points: Vec<DataPoint> = compared
-        .iter()
-        .map(|point| DataPoint { x: point.interval, y: point.measured, error: point.error })
-        .collect();
-    Cubic::fit(&points).map(|curve| (curve, curve.argmax()))
 }

@@ -16,7 +16,7 @@ use stormglass_studies::campaign::Next;
 use stormglass_studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
 use stormglass_studies::sweep::statistics::mean;
-use stormglass_studies::sweep::useful_work::{FormulaParameters, compare, fit_optimum};
+use stormglass_studies::sweep::useful_work::{FormulaParameters, compare};
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
@@ -65,7 +65,7 @@ fn useful(runs: &[RunOutcome]) -> Vec<f64> {
 /// Runs about 250 failures at each of five intervals. Against the formula, the randomness of the
 /// failures dominates, so four standard errors are allowed. Against the formula's model for the
 /// same failures, only a failure's position within a record is random, so 0.003 is allowed. The
-/// curve fitted through the five points must peak within 15% of the exact optimum.
+/// parabola through the middle points must peak within 15% of the exact optimum.
 ///
 /// The model once exposed a bug: a store's reply waited for the next record on the task's thread.
 /// Each checkpoint completed one record late, and each failure cost that much more.
@@ -95,7 +95,10 @@ fn useful_work_follows_the_exact_formula() {
         let (off, error) = mean(&off);
         assert!(off.abs() < 0.003, "off the model by {off} +- {error}: {result:?}");
     }
-    let (_, found) = fit_optimum(&compared).unwrap();
+    let [left, middle, right] = [1, 2, 3].map(|at| compared[at].measured);
+    assert!(compared.iter().all(|point| point.measured <= middle), "{compared:?}");
+    let steps = (left - right) / (2.0 * (left - 2.0 * middle + right));
+    let found = compared[2].interval + steps * (compared[3].interval - compared[1].interval) / 2.0;
     assert!((found / best() - 1.0).abs() < 0.15, "{found} s instead of {} s", best());
     assert!(along.iter().all(|(_, point)| point.summary(Measure::UsefulWork).samples == 4));
 }

@@ -46,7 +46,8 @@ impl AdvicePage<'_> {
         entries.extend(self.out.map(Path::display).map(|folder| {
             let text = format!(
                 "{folder} has scenario.toml and today.toml for `run`, `sweep` and `compare`, \
-                 and figure.svg, figure.png, config.yaml and advice.json"
+                 and {}config.yaml and advice.json",
+                if self.advice.advised.worst.is_ok() { "figure.svg, figure.png, " } else { "" }
             );
             ("files", text)
         }));
@@ -113,13 +114,13 @@ impl AdvicePage<'_> {
     pub(super) fn job(&self) -> String {
         let scenario = &self.advice.today.scenario;
         format!(
-            "{} of state, {} records/s, {} every {}",
+            "{} of state, {} records/s, a {} every {}",
             words::bytes(scenario.topology.vertices.values().map(|vertex| vertex.state.0).sum()),
             quantity(
                 scenario.topic_places().map(|topic| topic.settings.rate.as_per_second()).sum(),
                 Unit::Number
             ),
-            if self.loss == WorkerLoss::Process { "a killed worker" } else { "a lost machine" },
+            self.loss.noun(),
             format_duration(self.goals.mtbf.as_secs_f64()),
         )
     }
@@ -183,7 +184,8 @@ impl AdvicePage<'_> {
                 known(settings.worst.ok().map(|worst| worst.commit_wait))
             });
         }
-        row("time lost per day", None, &|settings| known(settings.lost_per_day(self.goals.mtbf)));
+        let [today, advised] = self.advice.lost_per_day.map(known);
+        table.row(["time lost per day".into(), today, advised, String::new()]);
         table
     }
 

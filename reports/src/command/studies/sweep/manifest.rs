@@ -34,10 +34,6 @@ pub(super) struct Manifest {
 }
 
 impl Manifest {
-    pub(super) fn needs_recovery_time(&self) -> bool {
-        self.drawing.measures().iter().any(|measure| measure.phases().is_some())
-    }
-
     pub(super) fn seeds(&self) -> Range<u64> {
         values::seeds(&self.seeds).unwrap_or(0..0)
     }
@@ -89,7 +85,7 @@ impl folder::Manifest for Manifest {
         if self.shard != other.shard {
             return Some(format!("its shard is {}, not {}", self.shard, other.shard));
         }
-        if other.needs_recovery_time() && !self.needs_recovery_time() {
+        if other.drawing.needs_recovery_time() && !self.drawing.needs_recovery_time() {
             return Some("its runs have not measured the recovery time".to_string());
         }
         self.differs_from(other)

@@ -68,6 +68,8 @@ impl SweepReport<'_> {
     /// Returns the summary, and writes the files if there is a folder. None depends on the machine.
     pub(crate) fn show(mut self, folder: Option<&Path>, is_json: bool) -> CommandResult {
         let mut footnotes = self.footnotes();
+        let methods = self.notes.iter().filter(|(label, _)| *label == "simulated");
+        footnotes.extend(methods.map(|(_, text)| text.clone()));
         let per_cell = self.swept.points.iter().filter_map(|point| point.unknown_recoveries());
         if let Some(unknown) = per_cell.reduce(|(runs, first), (more, _)| (runs + more, first)) {
             let note = unknown_runs_note(unknown, self.swept.runs());

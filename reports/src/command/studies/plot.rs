@@ -1,0 +1,189 @@
+//! `plot`: a sweep whose grid and faults are chosen for the job. `question` adapts shipped figures.
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Override, Scenario};
+use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_harness::help::heading;
+use stormglass_harness::output::Unwritable;
+use stormglass_sim::time::Span;
+use stormglass_studies::advise::as_vertices;
+use stormglass_studies::campaign::Next;
+use stormglass_studies::failover::{FailoverStudy, WorkerLoss};
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::grid::{Grid, Unit};
+use stormglass_studies::sweep::useful_work::FormulaParameters;
+use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
+use stormglass_studies::{failover, trade_off};
+use stormglass_topologies::Registry;
+
+use super::compare::add_run;
+use super::sweep::record_progress;
+use super::sweep::show::SweepReport;
+use crate::cli::script::ScriptArgs;
+use crate::cli::values;
+use crate::command::progress::Progress;
+use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::figure::trade_off::Annotations;
+use crate::figure::{self, Drawing};
+use crate::plot::quantity;
+use crate::{files, shell};
+
+mod question;
+
+pub(super) const DEFAULT_SEEDS: Range<u64> = 0..5;
+const DEFAULT_MTBF: Span = Span::hours(1);
+
+#[derive(Clone, Debug, Args)]
+pub struct PlotArgs {
+    /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
+    pub scenario: String,
+    /// Ask another question of the job (see `sweep --figures`)
+    #[arg(long, value_name = "NAME", help_heading = heading::OUTPUT)]
+    pub figure: Option<String>,
+    /// Mean time between failures [default: that of the job's `poisson` crashes, or 1h]
+    #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = heading::FAULTS)]
+    pub mtbf: Option<Span>,
+    /// The failure: a killed `process` or a silent `machine` [default: as for `advise`]
+    #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
+    #[arg(help_heading = heading::FAULTS)]
+    pub failure: Option<WorkerLoss>,
+    /// Seeds of each point: N or A..B [default: 5]
+    #[arg(short, long, value_parser = values::seeds, help_heading = heading::FAULTS)]
+    pub seeds: Option<Range<u64>>,
+    /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
+    pub settings: Vec<Override>,
+    #[command(flatten)]
+    pub script: ScriptArgs,
+    /// Parallel runs [default: number of CPUs]
+    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
+    pub jobs: Option<usize>,
+    /// Write the figure, tables and page into a new folder [default: in stormglass-runs]
+    #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
+    pub out: Option<PathBuf>,
+    /// Print the results as JSON
+    #[arg(long, help_heading = heading::OUTPUT)]
+    pub json: bool,
+}
+
+/// # Errors
+/// If the arguments are invalid, the figure does not apply, or the folder cannot be written.
+pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error> {
+    let (given, inputs) = files::load_job(&args.scenario, &args.settings, registry)?;
+    let preset = args.figure.as_deref().map(figure::find).transpose()?;
+    let preset = preset.filter(|preset| preset.draw != Drawing::Work);
+    let stated = FormulaParameters::of(&given).map(|formula| failover::span(formula.mtbf));
+    let mtbf = args.mtbf.or(stated).unwrap_or(DEFAULT_MTBF);
+    if mtbf.is_zero() {
+        return Err(Diagnostic::new("--mtbf", "must be greater than 0")
+            .help("write e.g. 2d")
+            .into());
+    }
+    let loss = args.failure.unwrap_or(WorkerLoss::of(&given));
+    let jobs = crate::command::job_count(args.jobs);
+    let study = FailoverStudy::new(registry, loss, jobs, &|_| {});
+    let seeds = args.seeds.clone().unwrap_or(DEFAULT_SEEDS);
+
+    let (mut job, mut notes) = (given.clone(), Vec::new());
+    let needs_code = preset.as_ref().is_some_and(|preset| preset.job.needs.is_some());
+    if !needs_code && given.topology.vertices.is_empty() {
+        job = as_vertices(&given, registry, &|file| inputs.load(file))?;
+        let text = "A model with the rates, costs and largest state of one run of the job, without \
+                    its windows and services.";
+        notes.push(("simulated", text.to_string()));
+    }
+    let (sweep, drawing) = match &preset {
+        Some(preset) => {
+            (question::sweep(preset, &study, &job, mtbf, seeds, &mut notes)?, preset.draw.clone())
+        }
+        None => {
+            let (sweep, mut annotations) = plan_trade_off(&study, &job, mtbf, seeds)?;
+            annotations.settings.push(("your setting", trade_off::interval(&job)));
+            notes.push(("assumed", annotations.subtitle.clone()));
+            (sweep, Drawing::TradeOff(annotations))
+        }
+    };
+    drawing.check(&sweep.grid)?;
+    let name = format!("{}-{}", args.figure.as_deref().unwrap_or("plot"), given.name);
+    let folder = args.out.clone().unwrap_or(Path::new(RUNS_FOLDER).join(&name));
+    if args.out.is_some() {
+        crate::command::create_output_folder(&folder)?;
+    }
+    std::fs::create_dir_all(&folder).map_err(|error| Unwritable::new(&folder, &error))?;
+    let words = [
+        vec!["plot".to_string(), args.scenario.clone()],
+        shell::options("figure", &args.figure),
+        shell::options("mtbf", [mtbf]),
+        shell::options("failure", [loss.name()]),
+        shell::options("seeds", [format!("{:?}", sweep.seeds)]),
+        shell::options("set", &args.settings),
+    ];
+    let mut report = SweepReport {
+        swept: SweepResults::new(&sweep.grid, []),
+        scenario: &given,
+        drawing: &drawing,
+        figure: args.figure.as_deref(),
+        command: &shell::command(&words.concat()),
+        notes,
+        replays: Vec::new(),
+    };
+    let mut progress = Progress::new(&name, sweep.runs());
+    let on_run = |run: SweepRun| {
+        record_progress(&mut progress, &run);
+        add_run(run, &mut report, Some(&folder));
+        Next::Continue
+    };
+    if drawing.needs_recovery_time() {
+        study.sweep(&sweep, mtbf, on_run)?;
+    } else {
+        sweep.run(registry, &|_, file| inputs.load(file), jobs, &|_| true, on_run)?;
+    }
+    progress.finish();
+    let cells = &report.swept.points;
+    if cells.iter().any(|cell| cell.summary(Measure::RecoveryTime).p50 > mtbf.as_secs_f64() / 2.0) {
+        let text = "The next failure often comes during the longest of these recoveries (--mtbf); \
+                    that is not simulated.";
+        report.notes.push(("warning", text.into()));
+    }
+    let is_empty = cells.iter().all(|cell| cell.samples(drawing.measures()[0]).is_empty());
+    let mut result = report.show(Some(&folder), args.json);
+    if is_empty && result.exit == ExitStatus::Holds {
+        result.exit = ExitStatus::CouldNotJudge;
+    }
+    Ok(result)
+}
+
+/// Returns the sweep of a job over its intervals, and the assumptions of its figure.
+pub(super) fn plan_trade_off(
+    study: &FailoverStudy<'_>,
+    job: &Scenario,
+    mtbf: Span,
+    seeds: Range<u64>,
+) -> Result<(Sweep, Annotations), Diagnostic> {
+    let assumed = trade_off::assumed_cost(job);
+    let job = &job.set_all(assumed.as_slice())?;
+    let sweep = Sweep::new(job, Grid { axes: vec![study.intervals(job, mtbf)?] }, seeds)?;
+    let ((vertex, load), formula) = (trade_off::busiest_vertex(job), trade_off::formula(job, mtbf));
+    let snapshot = trade_off::snapshot_time(job, vertex).as_secs_f64();
+    let subtitle = format!(
+        "One {} every {} (--mtbf), and no other fault or operation. The tasks of `{vertex}` have a \
+         load of {}, and a snapshot blocks them for {}{}.",
+        study.loss.noun(),
+        quantity(mtbf.as_secs_f64(), Unit::Seconds),
+        quantity(load, Unit::Share),
+        quantity(snapshot, Unit::Seconds),
+        if assumed.is_some() { " (a guess: set `topology.snapshot-cpu`)" } else { "" },
+    );
+    let mut annotations = Annotations { subtitle, ..Annotations::default() };
+    // The formulas are about one task, which has both the most work and the longest snapshot.
+    if job.recovery.takes_checkpoints() && snapshot == formula.cost {
+        annotations.formulas =
+            vec![("Young at this load", formula.young()), ("Daly", formula.daly())];
+    }
+    Ok((sweep, annotations))
+}

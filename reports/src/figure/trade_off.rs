@@ -1,0 +1,111 @@
+//! Figure of the cost and the recovery time by checkpoint interval.
+
+use stormglass_studies::sweep::facts::Measure;
+use stormglass_studies::sweep::grid::{GridAxis, Unit};
+use stormglass_studies::sweep::{CellResults, SweepResults};
+use stormglass_studies::trade_off::NEGLIGIBLE_COST;
+
+use super::input::{FigureInput, with_readable_name};
+use super::phases::{PHASES, stacked_panel};
+use crate::plot::{Colour, Dash, Hatch, Layer, Panel, Plot, SeriesStyle, quantity};
+
+pub(super) const MEASURES: [Measure; 5] = [
+    Measure::Overhead,
+    Measure::Snapshots,
+    Measure::RepeatedWork,
+    Measure::DownShare,
+    Measure::RecoveryTime,
+];
+const COSTS: [(Measure, Colour, Hatch); 3] = [
+    (Measure::DownShare, Colour::Vermillion, Hatch::Plain),
+    (Measure::RepeatedWork, Colour::Blue, Hatch::Plain),
+    (Measure::Snapshots, Colour::Orange, Hatch::Rising),
+];
+
+/// The parts of the figure that no run measures.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Annotations {
+    pub subtitle: String,
+    /// Intervals in seconds, each with its name: those that are set, and those of formulas.
+    pub settings: Vec<(&'static str, f64)>,
+    pub formulas: Vec<(&'static str, f64)>,
+}
+
+pub(super) fn cost_panel(axis: &GridAxis, swept: &SweepResults) -> Panel {
+    let mut panel = stacked_panel(axis, swept, Measure::Overhead, &COSTS);
+    panel.title = "Overhead".into();
+    panel.y.label = "share of a task's time".into();
+    panel
+}
+
+/// Returns the cheapest cell whose runs all hold and recover, with its neighbours of that kind
+/// that cost hardly more.
+fn best_range(swept: &SweepResults) -> Vec<(f64, &CellResults)> {
+    let cost = |(_, cell): &(f64, &CellResults)| match cell.unknown_recoveries() {
+        None if cell.failed() == 0 => cell.summary(Measure::Overhead).p50,
+        _ => f64::INFINITY,
+    };
+    let cells = swept.along_first_axis();
+    let lowest = cells.iter().map(cost).fold(f64::MAX, f64::min);
+    let mut ranges = cells.split(|cell| cost(cell) > lowest + NEGLIGIBLE_COST);
+    ranges.find(|range| range.iter().any(|cell| cost(cell) == lowest)).unwrap_or_default().to_vec()
+}
+
+/// Formats the lowest and the highest of some values: `2 s to 8 s`.
+pub(super) fn range_text(values: impl Iterator<Item = f64> + Clone, unit: Unit) -> String {
+    let [low, high] = [f64::min, f64::max]
+        .map(|pick| quantity(values.clone().reduce(pick).unwrap_or_default(), unit));
+    if low == high { low } else { format!("{low} to {high}") }
+}
+
+fn title(best: &[(f64, &CellResults)], tried: usize) -> String {
+    let [cost, recovery] = [Measure::Overhead, Measure::RecoveryTime].map(|measure| {
+        range_text(best.iter().map(|(_, cell)| cell.summary(measure).p50), measure.unit())
+    });
+    let intervals = range_text(best.iter().map(|(interval, _)| *interval), Unit::Seconds);
+    if best.is_empty() {
+        "At no interval tried do all runs hold and recover".into()
+    } else if best.len() == tried {
+        format!("All intervals tried, {intervals}, cost {cost}; a recovery takes {recovery}")
+    } else {
+        format!(
+            "Of the intervals tried, {intervals} cost least ({cost}); a recovery then takes \
+             {recovery}"
+        )
+    }
+}
+
+pub(super) fn plot(input: &FigureInput<'_>, annotations: &Annotations) -> Plot {
+    let (swept, axis) = (input.swept, &with_readable_name(&input.swept.grid.axes[0]));
+    let mut recovery = stacked_panel(axis, swept, Measure::RecoveryTime, &PHASES);
+    recovery.title = "Recovery time".into();
+    recovery.y.label = "from the failure until outputs are on time again".into();
+    let (mut panels, best) = (vec![cost_panel(axis, swept), recovery], best_range(swept));
+    mark(&mut panels[0], &annotations.formulas, SeriesStyle::line(Colour::Purple, Dash::Dots));
+    for panel in &mut panels {
+        mark(panel, &annotations.settings, SeriesStyle::line(Colour::Ink, Dash::Short));
+        let (Some((first, _)), Some((last, _))) = (best.first(), best.last()) else { continue };
+        // The axis begins half a bar before the first interval.
+        let margin = swept.along_first_axis()[0].0 / panel.x.from;
+        let points = [first / margin, last * margin].map(|x| (x, 0.0, panel.y.to)).to_vec();
+        let look = SeriesStyle::line(Colour::Muted, Dash::Solid);
+        panel.layers.insert(0, Layer::Band { points, look });
+    }
+    let subtitle = format!(
+        "{} Shaded: the best range, within one percentage point of the lowest overhead. Bars: \
+         medians. Marks: the total, with the 5th to 95th percentile of the seeds.",
+        annotations.subtitle
+    );
+    let (title, notes) = (title(&best, swept.points.len()), input.notes.to_vec());
+    Plot { title, subtitle, legend: Vec::new(), panels, columns: 1, notes }
+}
+
+/// Draws a line at each interval that lies on the axis.
+fn mark(panel: &mut Panel, intervals: &[(&str, f64)], look: SeriesStyle) {
+    for &(name, x) in intervals {
+        if (panel.x.from..=panel.x.to).contains(&x) {
+            let label = format!("{name} {}", quantity(x, Unit::Seconds));
+            panel.layers.push(Layer::Vertical { x, look, label });
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! Fits a sweep to any job of `topology.vertices`: its intervals, its input and its failures.
+//!
+//! Failures are too rare to wait for. So each run has one, and an input that outlasts the recovery.
+//! The seeds of a cell spread the failure evenly between two checkpoints. A short run without it
+//! finds these checkpoints and their cost. Times are in seconds.
+
+use std::sync::Arc;
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Override, RecoveryMechanism, Scenario, UnknownRecovery};
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::account::{TaskTime, TimeUse};
+use stormglass_scenarios::run::Setup;
+use stormglass_sim::time::Span;
+
+use crate::campaign::{self, Next};
+use crate::failover::{
+    ATTEMPTS, FailoverStudy, MAX_SECS, MIN_STANDSTILL, checkpoint_time, completed_checkpoints,
+    peak_load, span, standstill, with_fault,
+};
+use crate::sweep::facts::Measure;
+use crate::sweep::grid::{Grid, GridAxis};
+use crate::sweep::useful_work::FormulaParameters;
+use crate::sweep::{Sweep, SweepRun};
+
+/// Share of the time up to which a difference in cost does not matter.
+pub const NEGLIGIBLE_COST: f64 = 0.01;
+/// Interval from which a search starts if the job takes no checkpoints.
+pub(crate) const FIRST_INTERVAL: f64 = 60.0;
+const MAX_INTERVALS: usize = 7;
+const MIN_INTERVAL: f64 = 0.1;
+/// Factor by which the grid reaches beyond the intervals of interest.
+const REACH: f64 = 4.0;
+/// Most checkpoints during a recovery. More would not shorten it, and take long to simulate.
+const MAX_CHECKPOINTS: f64 = 100.0;
+/// Least share of the time that a job needs to catch up.
+const MIN_SPARE: f64 = 0.01;
+/// Time after its start in which a job settles.
+const WARM_UP: f64 = 15.0;
+/// Factor by which an input is longer than its estimate.
+const MARGIN: f64 = 1.25;
+/// Simulated records of a run: at least, and for each task of the widest vertex.
+const MIN_RECORDS: f64 = 2_000.0;
+const RECORDS_PER_TASK: f64 = 300.0;
+
+/// Returns the time between two checkpoints or commits of changelogs; 0 if there are none.
+pub fn interval(job: &Scenario) -> f64 {
+    match job.recovery {
+        RecoveryMechanism::Changelog => job.changelog.commit_interval.as_secs_f64(),
+        _ => job.checkpoint.interval.as_secs_f64(),
+    }
+}
+
+/// Returns the vertex whose tasks have the highest mean load, and that load.
+pub fn busiest_vertex(job: &Scenario) -> (&str, f64) {
+    let loads = job.vertex_flows().into_iter().map(|(name, flow)| (name, flow.load / flow.skew()));
+    loads.max_by(|(_, a), (_, b)| a.total_cmp(b)).unwrap_or_default()
+}
+
+/// Returns the parameters for the best interval. The formulas are for a task that is always busy.
+/// One with less load repeats less work, as if its failures were rarer.
+pub fn formula(job: &Scenario, mtbf: Span) -> FormulaParameters {
+    let load = busiest_vertex(job).1.clamp(1e-6, 1.0);
+    FormulaParameters { cost: standstill(job), mtbf: mtbf.as_secs_f64() / load, restart: 0.0 }
+}
+
+/// Returns the time for which a snapshot blocks the tasks of a vertex.
+pub fn snapshot_time(job: &Scenario, vertex: &str) -> Span {
+    let stated = job.topology.snapshot_cpu.get(vertex).copied();
+    stated.unwrap_or(job.topology.vertices[vertex].snapshot_cpu)
+}
+
+/// Returns a setting for the cost of a snapshot, if the job states none.
+pub fn assumed_cost(job: &Scenario) -> Option<Override> {
+    let is_free = job.topology.vertices.keys().all(|name| snapshot_time(job, name).is_zero());
+    let key = ["topology", "snapshot-cpu", busiest_vertex(job).0];
+    (is_free && job.recovery.takes_checkpoints()).then(|| Override::at(&key, span(MIN_STANDSTILL)))
+}
+
+impl FailoverStudy<'_> {
+    /// Chooses intervals in equal ratios, around the job's own and the one that should cost least.
+    ///
+    /// # Errors
+    /// If the job's mechanism has no interval, or the job does not keep up at any.
+    pub fn intervals(&self, job: &Scenario, mtbf: Span) -> Result<GridAxis, Diagnostic> {
+        let refusal = |message: String| Diagnostic::new(&job.name, message);
+        let transactions = job.sink.transaction_timeout;
+        let (keys, timeout) = match job.recovery {
+            RecoveryMechanism::Changelog => ("changelog.commit-interval", transactions),
+            RecoveryMechanism::StatefulBolts => ("checkpoint.interval", job.acking.message_timeout),
+            other if !other.takes_checkpoints() => {
+                let message = format!("recovery = \"{}\" has no interval to vary", other.name());
+                return Err(refusal(message).help("try --figure recovery-by-mechanism"));
+            }
+            _ if job.checkpoint.adaptive.is_none() => ("checkpoint.interval", transactions),
+            _ => (
+                "checkpoint.interval+checkpoint.adaptive.min+checkpoint.adaptive.max",
+                transactions,
+            ),
+        };
+        let spare = 1.0 - peak_load(job);
+        if spare < MIN_SPARE {
+            let problem = refusal("the job has no time to catch up, at any interval".into());
+            return Err(problem.help("lower `input.rate`, or let `advise` find more machines"));
+        }
+        let own = if interval(job) > 0.0 { interval(job) } else { FIRST_INTERVAL };
+        let (best, cheap) = (formula(job, mtbf).young(), standstill(job) / NEGLIGIBLE_COST);
+        let shortest = (own.min(best).min(cheap) / REACH)
+            .max(MARGIN * standstill(job) / spare)
+            .max(checkpoint_time(job) + job.checkpoint.min_pause.as_secs_f64())
+            .max(self.downtime(job) / spare / MAX_CHECKPOINTS)
+            .max(MIN_INTERVAL);
+        let wanted = best.min(REACH * own.max(cheap)).max(own).max(REACH * shortest);
+        let longest = (REACH * wanted).min(timeout.as_secs_f64() / 2.0);
+        let mut ratio = 2.0;
+        loop {
+            let steps = |factor: f64| (libm::log2(factor) / libm::log2(ratio)).max(0.0) as i32;
+            let powers = -steps(own / shortest)..=steps(longest / own);
+            let values = powers.map(|power| span(own * libm::pow(ratio, power.into())).to_string());
+            let values = Vec::from_iter(values);
+            if values.len() <= MAX_INTERVALS {
+                return GridAxis::new(keys, &values.join(","));
+            }
+            ratio += 1.0;
+        }
+    }
+
+    /// Returns a generous estimate of the time from a failure until tasks run again.
+    fn downtime(&self, job: &Scenario) -> f64 {
+        let scheduling = job.cluster.heartbeat_timeout + job.cluster.restart_delay;
+        scheduling.as_secs_f64() + self.restore_time(job)
+    }
+
+    /// Executes a sweep with one failure in each run. The shares of time in its rows are those of
+    /// a job that has this failure once in each `mtbf`.
+    ///
+    /// # Errors
+    /// If a run cannot be set up.
+    pub fn sweep(
+        &self,
+        sweep: &Sweep,
+        mtbf: Span,
+        on_run: impl FnMut(SweepRun) -> Next,
+    ) -> Result<(), Diagnostic> {
+        let run = |number: u64| self.run_failure(sweep, number, mtbf);
+        campaign::run(&run, self.jobs, 0..sweep.runs(), &|_| true, on_run)
+    }
+
+    /// Returns the share of the time that is lost, with failures halfway between two checkpoints.
+    pub(crate) fn overhead(&self, job: &Scenario, mtbf: Span) -> Result<Option<f64>, Diagnostic> {
+        let job = job.set_all(assumed_cost(job).as_slice())?;
+        let sweep = Sweep::new(&job, Grid { axes: Vec::new() }, 0..1)?;
+        Ok(Measure::Overhead.sample(&self.run_failure(&sweep, 0, mtbf)?.row.facts))
+    }
+
+    fn run_failure(&self, sweep: &Sweep, number: u64, mtbf: Span) -> Result<SweepRun, Diagnostic> {
+        let seeds = sweep.runs_per_cell();
+        let (cell, index) = ((number / seeds) as usize, number % seeds);
+        let job = &*sweep.cells[cell].scenario;
+        let pause = job.checkpoint.min_pause.as_secs_f64();
+        let mut period = interval(job).max(checkpoint_time(job) + pause);
+        let spare = 1.0 - peak_load(job) - standstill(job) / period;
+        let mut allowed = MARGIN * (self.downtime(job) + period) / spare.max(MIN_SPARE) + period;
+        // The first checkpoint has all state, and heartbeats have a phase of their own.
+        let moment = (index as f64 + 0.5) / seeds as f64;
+        let heartbeat = moment * job.cluster.heartbeat_interval.as_secs_f64();
+        let start = WARM_UP + self.restore_time(job) + MARGIN * period;
+        let (calm_input, scale) = (start + heartbeat, scale_for(job, start + period + allowed));
+        let run = |job: Scenario| -> Result<SweepRun, Diagnostic> {
+            let job = Arc::new(job.set_all(&[Override::new("scale", scale)])?);
+            let mut setup =
+                Setup::new(&job, self.registry, &catalog::file, sweep.seeds.start + index)?;
+            setup.record.history = job.faults.is_empty();
+            Ok(sweep.run_cell(setup, cell, !job.faults.is_empty()))
+        };
+
+        let calm = run(with_fault(job, calm_input, None)?)?;
+        let checkpoints = completed_checkpoints(&calm.outcome);
+        let last = checkpoints.iter().rfind(|checkpoint| checkpoint.start < calm_input);
+        let never_saves = job.recovery.takes_checkpoints() && checkpoints.is_empty();
+        if spare < MIN_SPARE || never_saves {
+            return Ok(without_result(calm, UnknownRecovery::BaselineUnfinished));
+        }
+        period = interval(job).max(last.map_or(0.0, |last| last.end - last.start + pause));
+        let at = last.map_or(calm_input, |last| last.end) + moment * period;
+        let mut attempts = 1..ATTEMPTS;
+        loop {
+            let mut failed = run(self.scenario_of(job, at, at + allowed.min(MAX_SECS))?)?;
+            if let Some(why) = failed.outcome.recovery_time.unknown() {
+                return Ok(without_result(failed, why));
+            }
+            if !failed.outcome.recoveries.iter().any(|recovery| recovery.outlasts_input) {
+                let time = extrapolate(&calm.outcome, period, &failed.outcome, mtbf);
+                failed.row.facts.time_ppm = std::array::from_fn(|at| time.ppm(TimeUse::ALL[at]));
+                failed.row.facts.accounted_ns = mtbf.as_nanos();
+                return Ok(failed);
+            }
+            if attempts.next().is_none() {
+                return Ok(without_result(failed, UnknownRecovery::NotRecovered));
+            }
+            allowed *= REACH;
+        }
+    }
+}
+
+/// Returns the number of real records that a simulated one stands for, in an input of this length.
+fn scale_for(job: &Scenario, input: f64) -> u64 {
+    let rates = job.topic_places().map(|topic| topic.settings.rate.as_per_second());
+    let tasks = job.vertex_flows().values().map(|flow| flow.tasks).max().unwrap_or(1);
+    let records = MIN_RECORDS.max(RECORDS_PER_TASK * f64::from(tasks));
+    job.scale.unwrap_or((rates.fold(0.0, f64::max) * input / records) as u64).max(1)
+}
+
+/// Removes the recovery time and the shares of time from the row of a run.
+fn without_result(mut run: SweepRun, why: UnknownRecovery) -> SweepRun {
+    let facts = &mut run.row.facts;
+    (facts.recovery, facts.recovery_unknown, facts.accounted_ns) = (None, Some(why), 0);
+    run
+}
+
+/// Returns the account of the costliest component from one failure to the next.
+fn extrapolate(calm: &RunOutcome, period: f64, failed: &RunOutcome, mtbf: Span) -> TaskTime {
+    let input = calm.input.duration.as_secs_f64();
+    let periods = match calm.checkpoints.completed {
+        0 => input,
+        completed => completed as f64 * period,
+    };
+    let pairs = calm.time.components.iter().zip(&failed.time.components);
+    let accounts = pairs.map(|(calm, failed)| {
+        let steady = |usage: TimeUse, measured: f64| {
+            calm.all[usage].scale(mtbf.as_nanos(), span(measured).as_nanos().max(1))
+        };
+        let (mut time, mut rest) = (TaskTime::default(), mtbf * calm.by_task.len() as u64);
+        for (usage, spent) in [
+            (TimeUse::Down, failed.all[TimeUse::Down]),
+            (TimeUse::RepeatedWork, failed.all[TimeUse::RepeatedWork]),
+            (TimeUse::Snapshots, steady(TimeUse::Snapshots, periods)),
+            (TimeUse::NewWork, steady(TimeUse::NewWork, input)),
+            (TimeUse::Waiting, steady(TimeUse::Waiting, input)),
+        ] {
+            time.0[usage as usize] = spent.min(rest);
+            rest = Span(rest.0.saturating_sub(spent.0));
+        }
+        time.0[TimeUse::Idle as usize] = rest;
+        time
+    });
+    accounts.max_by_key(TaskTime::overhead_ppm).unwrap_or_default()
+}
