@@ -270,7 +270,7 @@ impl TopologyRun {
             }
             if let Some(at) = run.first.resources.long_transfer_at {
                 let TopologyRun { progress, faults, .. } = &mut run.first;
-                progress.on_busy(at, faults);
+                progress.on_busy(at, at, faults);
             }
             let (work, completed) = done(&run);
             let is_between = run.observer().phases(run.now()).contains(Phase::BetweenCheckpoints);

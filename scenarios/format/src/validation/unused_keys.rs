@@ -26,8 +26,10 @@ impl Scenario {
     /// Returns the written keys that have no effect. There are none if seeds choose the job or its
     /// mechanism, because a key then serves other seeds.
     pub fn unused_keys(&self) -> Vec<UnusedKeys> {
-        let is_drawn = ["job", "recovery"].iter().any(|choice| self.drew.contains_key(*choice));
-        if is_drawn || !self.draws.is_empty() {
+        let draws_mechanism = !self.drew.is_empty()
+            && self.origin.has_key("recovery")
+            && !self.origin.as_written().has_key("recovery");
+        if draws_mechanism || self.drew.contains_key("job") || !self.draws.is_empty() {
             return Vec::new();
         }
         let mut unused = Vec::new();
