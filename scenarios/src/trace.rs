@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::component::Record;
-use stormglass_api::ids::{ComponentId, Root, TaskId};
+use stormglass_api::ids::{ComponentId, Root};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;

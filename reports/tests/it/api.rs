@@ -5,5 +5,6 @@ pub(crate) mod new;
 pub(crate) mod own_lookup;
 pub(crate) mod own_sink;
 pub(crate) mod own_source;
+pub(crate) mod payments;
 pub(crate) mod shop;
 pub(crate) mod snapshots;

@@ -280,7 +280,7 @@ fn both_states_of_a_key_are_shown_if_its_task_has_many_keys() {
         text.contains("differs: expected count: ") && text.contains(" actual count: "),
         "{text}"
     );
-    assert!(!text.contains("Answers of"), "{text}");
+    assert!(!text.contains("Requests of"), "{text}");
 }
 
 #[test]

@@ -142,3 +142,23 @@ fn a_replay_reports_whether_the_same_invariant_still_breaks() {
     assert_eq!(output.code, Some(2));
     assert_contains(&output.out, &["no invariant breaks: holds"]);
 }
+
+const LATE_PARTNER: &str = "name = 'late-partner'
+    input = { rate = '100/s', partitions = 1, csv.file = 'rows.csv' }
+    topology.name = 'late-partner'
+    topology.sql = 'CREATE TABLE l (id INT, a STRING); CREATE TABLE r (id INT, b STRING); \
+        SELECT l.id, a, b FROM l LEFT JOIN r ON l.id = r.id'";
+
+#[test]
+fn records_are_removed_from_anywhere_in_the_input() {
+    let folder = Folder::new("shrink_subset");
+    let left = String::from_iter((0..300).map(|id| format!("l,{id},x\n")));
+    folder.write("rows.csv", &format!("t,a,b\n{left}r,7,y\n"));
+    folder.write("job.toml", LATE_PARTNER);
+    folder.shell("stormglass run job.toml --bug lonely-row-kept --case it.case.json");
+    assert_contains(&folder.run(&["shrink", "it.case.json"]).out, &["301 records to 2,"]);
+    let explained = folder.run(&["explain", "it.min.case.json"]);
+    assert_contains(&explained.out, &["arrives: l,7,x", "arrives: r,7,y"]);
+    let beyond = folder.run(&["run", "job.toml", "--set", "input.keep=[8, '300..302']"]);
+    assert_refused(&beyond, &["there is no record 302", "from 1 to 301"]);
+}

@@ -1,0 +1,123 @@
+//! From a seed to its line, for mistakes in a user's bolt and sink.
+
+use std::collections::BTreeSet;
+
+use stormglass::cli::{Cli, execute};
+use stormglass::prelude::*;
+
+use crate::program::Folder;
+
+mod vault;
+
+const SEEN: MapState = MapState::new(0, "seen");
+const BALANCE: ValueState = ValueState::new(1, "balance");
+
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+struct Settings {
+    variant: String,
+}
+
+/// Balances of accounts from payments, some of which arrive twice.
+#[derive(Clone, Debug)]
+struct Book {
+    variant: String,
+    seen: BTreeSet<Value>,
+}
+
+impl Bolt for Book {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["account", "payment", "balance"]).state(SEEN).state(BALANCE);
+    }
+
+    #[allow(clippy::disallowed_types, reason = "it is the mistake")]
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let (payment, account) = (tuple.values[0].clone(), tuple.values[1].clone());
+        let mut cents = tuple.values[2].as_int().unwrap();
+        if self.variant == "seen-in-field" {
+            if !self.seen.insert(payment.clone()) {
+                return Ok(());
+            }
+        } else if SEEN.get(cx, &payment).is_some() {
+            return Ok(());
+        } else {
+            SEEN.put(cx, payment.clone(), 1i64.into());
+        }
+        if self.variant == "hash-order" && cents > 890 {
+            let fees = std::collections::HashMap::from([("card", 1_i64), ("wire", 2)]);
+            cents -= *fees.values().next().unwrap();
+        }
+        let balance = cents + cx.get(BALANCE).and_then(Value::as_int).unwrap_or(0);
+        cx.put(BALANCE, balance.into());
+        cx.emit(&[account, payment, balance.into()]);
+        Ok(())
+    }
+}
+
+fn topology(settings: &Settings) -> TopologyBuilder {
+    let mut builder = TopologyBuilder::new("pay");
+    builder.spout("payments", TopicSpout(&["payment", "account", "cents"]), 2);
+    let book = Book { variant: settings.variant.clone(), seen: BTreeSet::new() };
+    builder.bolt("book", book, 3).fields("payments", &["account"]);
+    builder.sink("publish", 2).fields("book", &["account"]);
+    builder
+}
+
+fn folder(name: &str) -> Folder {
+    let folder = Folder::new(&format!("payments-{name}"));
+    folder.write("pay.csv", include_str!("payments/pay.csv"));
+    folder.write("pay.toml", include_str!("payments/pay.toml"));
+    folder.write("swarm.toml", include_str!("payments/swarm.toml"));
+    folder
+}
+
+/// Runs a command, in which `./` is the folder. Returns its text on one line.
+fn command(folder: &Folder, line: &str) -> String {
+    let registry = Registry::default()
+        .with_settings("pay", topology)
+        .with_connector::<vault::Settings>("vault");
+    let words = ["stormglass"].into_iter().chain(line.split(' '));
+    let cli: Cli = clap::Parser::parse_from(words.map(|word| word.replace("./", &folder.path(""))));
+    let text = execute(&cli.command, &registry).unwrap().text;
+    println!("{text}");
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+/// Shrinks the first failing seed with the runs of a campaign, and explains it.
+fn explanation(folder: &Folder, job: &str) -> String {
+    let run = |seed| command(folder, &format!("run {job} --seed {seed} --case ./it.case.json"));
+    assert!((0..40).any(|seed| run(seed).starts_with("broken")), "no seed fails");
+    command(folder, "shrink ./it.case.json --runs 200 --jobs 1");
+    command(folder, "explain ./it.min.case.json")
+}
+
+/// The runs are random, and each has a small chance to miss the cause. Without repetitions, every
+/// third one would.
+#[test]
+fn a_rare_use_of_the_order_of_a_hash_map_is_not_repeatable() {
+    let folder = folder("hash-order");
+    let run = |_| command(&folder, "run ./pay.toml --set topology.settings.variant=hash-order");
+    let texts = Vec::from_iter((0..24).map(run));
+    let named = texts.iter().filter(|text| text.starts_with("broken: repeatable"));
+    assert!(named.count() >= 22, "{texts:#?}");
+}
+
+#[test]
+fn state_in_a_field_shrinks_to_a_payment_and_its_copy() {
+    let job = "./pay.toml --set topology.settings.variant=seen-in-field";
+    let text = explanation(&folder("seen-in-field"), job);
+    assert!(text.contains("keeps state in a field") && text.contains("records to 2,"), "{text}");
+}
+
+#[test]
+#[ignore = "slow: three searches"]
+fn the_request_that_loses_a_row_is_shown() {
+    for (variant, request) in [
+        ("no-recommit", "sends open (xids (),"),
+        ("abort-others", "sends open"),
+        ("commit-last", "sends commit"),
+    ] {
+        let job = format!("./swarm.toml --set services.vault.variant={variant}");
+        let text = explanation(&folder(variant), &job);
+        assert!(text.contains("sends prepare") && text.contains(request), "{text}");
+    }
+}
