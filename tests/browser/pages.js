@@ -113,7 +113,7 @@ for (const [name, [words, code]] of Object.entries(FOLDERS)) test(name, async ()
 });
 
 test("partition", async () => {
-  const fault = 'fault=[{at="2s",partition={who="leader",shape="halves",for="8s"}},{at="14s",crash={who="leader",down="5s"}}]';
+  const fault = 'fault=[{at="4s",partition={who="leader",shape="halves",for="7s"}},{at="14s",crash={who="leader",down="5s"}}]';
   run(`run failover --set input.csv.limit=1000 --set input.rate=50/s --set ${fault} --html partition.html`, 0);
   await inEachView("partition", "partition.html", async (page, check) => {
     const { leaders, nodes } = JSON.parse(await page.textContent("#data"));
