@@ -46,6 +46,9 @@ impl Bolt for Book {
             let fees = std::collections::HashMap::from([("card", 1_i64), ("wire", 2)]);
             cents -= *fees.values().next().unwrap();
         }
+        if self.variant == "fee" && payment.as_int() == Some(599) {
+            cents -= 1;
+        }
         let balance = cents + cx.get(BALANCE).and_then(Value::as_int).unwrap_or(0);
         cx.put(BALANCE, balance.into());
         cx.emit(&[account, payment, balance.into()]);
@@ -119,5 +122,24 @@ fn the_request_that_loses_a_row_is_shown() {
         let job = format!("./swarm.toml --set services.vault.variant={variant}");
         let text = explanation(&folder(variant), &job);
         assert!(text.contains("sends prepare") && text.contains(request), "{text}");
+    }
+}
+
+#[test]
+fn snapshots_show_a_cent_an_interval_and_a_removed_fault() {
+    let folder = folder("snapshots");
+    let run =
+        |more: &str| command(&folder, &format!("run ./pay.toml -s 7 --snapshot ./kept{more}"));
+    run(" --accept");
+    assert_eq!(folder.read("kept/rows.txt").lines().count(), 600);
+    assert!(run("").starts_with("holds"));
+    let fee = run(" --set topology.settings.variant=fee");
+    assert_eq!(fee.matches("publish {").count(), 2, "the old and the new row");
+    assert_eq!(fee.matches("\"payment\":599,").count(), 2);
+    assert!(!fee.contains("story.txt"));
+    let one_fault = "fault=[{at='20%..40%',crash={who='worker-of:book'}}]";
+    for setting in ["checkpoint.interval=5s", "checkpoint.interval=60s", one_fault, "fault=[]"] {
+        let text = run(&format!(" --set {setting}"));
+        assert!(text.contains("story.txt (-) differs") && !text.contains("rows.txt"), "{setting}");
     }
 }
