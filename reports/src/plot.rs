@@ -174,6 +174,18 @@ impl SeriesStyle {
 }
 
 impl Panel {
+    /// Returns the x values of the vertical bars, in order.
+    fn bar_places(&self) -> Vec<f64> {
+        let bars = self.layers.iter().filter_map(|layer| match layer {
+            Layer::Bars { points, .. } => Some(points),
+            _ => None,
+        });
+        let mut places = Vec::from_iter(bars.flatten().map(|(x, ..)| *x));
+        places.sort_by(f64::total_cmp);
+        places.dedup();
+        places
+    }
+
     fn bar_names(&self) -> impl Iterator<Item = &str> {
         self.layers.iter().filter_map(|layer| match layer {
             Layer::NamedBar { name, .. } => Some(name.as_str()),

@@ -71,7 +71,7 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
     }
 }
 
-/// Returns a bar of the medians of `parts` for each cell, and a mark with the spread of `total`.
+/// Returns a bar of `parts` for each cell, and a mark with the spread of `total`.
 pub(super) fn stacked_panel(
     axis: &GridAxis,
     swept: &SweepResults,
@@ -81,7 +81,7 @@ pub(super) fn stacked_panel(
     let mut cells = swept.along_first_axis();
     cells.sort_by(|(a, _), (b, _)| a.total_cmp(b));
     let places = Vec::from_iter(cells.iter().map(|(x, _)| *x));
-    let is_geometric = matches!(places[..], [a, b, c, ..] if (a * c / (b * b) - 1.0).abs() < 0.01);
+    let is_geometric = matches!(places[..], [a, b, c, ..] if (a * c / (b * b) - 1.0).abs() < 0.1);
     let log = is_geometric || Axis::suits_log_scale(places.iter().copied());
     // Leave room for half a bar at both ends.
     let mut x = Axis::covering(&axis.name, axis.unit, log, places.iter().copied());
@@ -98,15 +98,15 @@ pub(super) fn stacked_panel(
         let mut points = Vec::new();
         for ((x, cell), top) in cells.iter().zip(&mut tops) {
             let bottom = *top;
-            *top += cell.summary(part).p50;
+            *top += cell.centre(part);
             points.push((*x, bottom, *top));
         }
         let look = SeriesStyle::new(colour, Dash::Solid, Mark::None, hatch);
         layers.push(Layer::Bars { points, look, label: part.label().to_string() });
     }
     let totals = cells.iter().map(|(x, cell)| {
-        let Summary { p5, p50, p95, .. } = cell.summary(total);
-        (*x, p50, p5, p95)
+        let Summary { p5, p95, .. } = cell.summary(total);
+        (*x, cell.centre(total), p5, p95)
     });
     let look = SeriesStyle::new(Colour::Ink, Dash::Solid, Mark::Diamond, Hatch::Plain);
     layers.push(Layer::Marks { points: totals.collect(), look, label: String::new() });

@@ -85,13 +85,14 @@ fn effective_faults(point: &CellResults) -> String {
 }
 
 fn median(measure: Measure, point: &CellResults, has_spread: bool) -> String {
-    let Summary { samples, p5, p50, p95, .. } = point.summary(measure);
-    let [p5, p50, p95] = [p5, p50, p95].map(|value| quantity(value, measure.unit()));
+    let Summary { samples, p5, p95, .. } = point.summary(measure);
+    let [p5, centre, p95] =
+        [p5, point.centre(measure), p95].map(|value| quantity(value, measure.unit()));
     match samples {
         0 if point.unknown_recoveries().and(measure.phases()).is_some() => "unknown".to_string(),
         0 => "-".to_string(),
-        2.. if has_spread => format!("{p50} ({p5} to {p95})"),
-        _ => p50,
+        2.. if has_spread => format!("{centre} ({p5} to {p95})"),
+        _ => centre,
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) fn cost_panel(axis: &GridAxis, swept: &SweepResults) -> Panel {
 /// that cost hardly more.
 fn best_range(swept: &SweepResults) -> Vec<(f64, &CellResults)> {
     let cost = |(_, cell): &(f64, &CellResults)| match cell.unknown_recoveries() {
-        None if cell.failed() == 0 => cell.summary(Measure::Overhead).p50,
+        None if cell.failed() == 0 => cell.centre(Measure::Overhead),
         _ => f64::INFINITY,
     };
     let cells = swept.along_first_axis();
@@ -60,17 +60,20 @@ pub(super) fn range_text(values: impl Iterator<Item = f64> + Clone, unit: Unit) 
 
 fn title(best: &[(f64, &CellResults)], tried: usize) -> String {
     let [cost, recovery] = [Measure::Overhead, Measure::RecoveryTime].map(|measure| {
-        range_text(best.iter().map(|(_, cell)| cell.summary(measure).p50), measure.unit())
+        range_text(best.iter().map(|(_, cell)| cell.centre(measure)), measure.unit())
     });
     let intervals = range_text(best.iter().map(|(interval, _)| *interval), Unit::Seconds);
     if best.is_empty() {
         "At no interval tried do all runs hold and recover".into()
     } else if best.len() == tried {
-        format!("All intervals tried, {intervals}, cost {cost}; a recovery takes {recovery}")
+        format!(
+            "All intervals tried, {intervals}, cost about the same: {cost} of the time. A \
+             recovery takes {recovery}"
+        )
     } else {
         format!(
-            "Of the intervals tried, {intervals} cost least ({cost}); a recovery then takes \
-             {recovery}"
+            "Of the intervals tried, {intervals} cost least: {cost} of the time. A recovery \
+             then takes {recovery}"
         )
     }
 }
@@ -88,13 +91,14 @@ pub(super) fn plot(input: &FigureInput<'_>, annotations: &Annotations) -> Plot {
         // The axis begins half a bar before the first interval.
         let margin = swept.along_first_axis()[0].0 / panel.x.from;
         let points = [first / margin, last * margin].map(|x| (x, 0.0, panel.y.to)).to_vec();
-        let look = SeriesStyle::line(Colour::Muted, Dash::Solid);
+        let look = SeriesStyle::line(Colour::Sky, Dash::Solid);
+        panel.layers.push(Layer::Vertical { x: first / margin, look, label: "best range".into() });
         panel.layers.insert(0, Layer::Band { points, look });
     }
     let subtitle = format!(
-        "{} Shaded: the best range, within one percentage point of the lowest overhead. Bars: \
-         medians. Marks: the total, with the 5th to 95th percentile of the seeds.",
-        annotations.subtitle
+        "{} Bars: means. Lines: 5th to 95th percentile of the seeds. Best range: within one \
+         percentage point of the lowest overhead.",
+        annotations.subtitle.replace('`', "\"")
     );
     let (title, notes) = (title(&best, swept.points.len()), input.notes.to_vec());
     Plot { title, subtitle, legend: Vec::new(), panels, columns: 1, notes }

@@ -7,8 +7,8 @@ use plotters::style::text_anchor::{HPos, Pos, VPos};
 use stormglass_harness::html::document::PALETTE;
 
 use super::font::{Lettering, Weight, text_width};
-use super::scale::{position, ticks};
-use super::{Axis, Colour, Panel, Plot};
+use super::scale::{Tick, position, ticks};
+use super::{Axis, Colour, Panel, Plot, quantity};
 
 mod labels;
 mod layers;
@@ -24,6 +24,8 @@ const SUBTITLE_SIZE: f64 = 12.5;
 const LABEL_SIZE: f64 = 11.0;
 const NOTE_SIZE: f64 = 9.5;
 const LINE_HEIGHT: f64 = 15.0;
+/// Least distance between bars that each have a tick and a value.
+const BAR_LABEL_WIDTH: f64 = 60.0;
 const BAR_ROW_HEIGHT: f64 = 22.0;
 
 const IN_MEMORY: &str = "drawing in memory cannot fail";
@@ -224,9 +226,15 @@ impl<B: DrawingBackend> Pen<B> {
         top += vertical_labels.rows as f64 * LINE_HEIGHT + 4.0;
         let inner = Frame { left, top, right, bottom: frame.bottom - 40.0 };
         let projection = PanelProjection { x: &panel.x, y: &panel.y, inner };
-        let x_ticks = match panel.x.label.is_empty() {
-            true => Vec::new(),
-            false => ticks(&panel.x, ((right - left) / 74.0) as usize),
+        let (bars, max_labels) = (panel.bar_places(), ((right - left) / 74.0) as usize);
+        let labels_bars = !bars.is_empty()
+            && bars.is_sorted_by(|a, b| projection.x(*a) + BAR_LABEL_WIDTH < projection.x(*b));
+        let x_ticks = if panel.x.label.is_empty() {
+            Vec::new()
+        } else if labels_bars {
+            bars.iter().map(|&value| Tick { value, label: quantity(value, panel.x.unit) }).collect()
+        } else {
+            ticks(&panel.x, max_labels)
         };
         for tick in y_ticks.iter().filter(|tick| !tick.label.is_empty()) {
             let y = projection.y(tick.value);
@@ -238,7 +246,7 @@ impl<B: DrawingBackend> Pen<B> {
             self.line(&[(x, top), (x, inner.bottom)], 1.0, GRID_COLOUR.to_rgba());
         }
         for layer in &panel.layers {
-            self.layer(layer, &projection, &panel.layers);
+            self.layer(layer, &projection, &bars);
         }
         self.line(&[(left, inner.bottom), (right, inner.bottom)], 1.2, AXIS_COLOUR.to_rgba());
         for tick in &x_ticks {
@@ -251,6 +259,9 @@ impl<B: DrawingBackend> Pen<B> {
         label(&panel.x.label, at, (HPos::Center, VPos::Top));
         self.vertical_lines(&vertical_labels, &projection);
         self.draw_end_labels(panel, &projection);
+        if labels_bars {
+            self.mark_values(panel, &projection);
+        }
     }
 }
 

@@ -35,6 +35,7 @@ mod shared_run;
 mod steady;
 
 pub(crate) use model::{MIN_STANDSTILL, checkpoint_time, standstill};
+pub use model::{longest_snapshot, snapshot_time};
 pub(crate) use scheduling::idle;
 use scheduling::{SchedulingSettings, SchedulingTimes};
 use shared_run::SharedRun;

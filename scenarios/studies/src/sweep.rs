@@ -261,6 +261,8 @@ pub struct CellResults {
     pub runs: Vec<SweepRow>,
     /// Whether runs that were not judged give no samples.
     pub skips_unjudged: bool,
+    /// Whether the runs are spread evenly over all cases, so that their mean is the expected value.
+    pub shows_means: bool,
 }
 
 impl SweepResults {
@@ -272,6 +274,10 @@ impl SweepResults {
         }
         points.iter_mut().for_each(|point| point.runs.sort_by_key(|row| row.seed));
         SweepResults { grid: grid.clone(), points }
+    }
+
+    pub fn show_means(&mut self) {
+        self.points.iter_mut().for_each(|cell| cell.shows_means = true);
     }
 
     pub fn runs(&self) -> u64 {
@@ -315,6 +321,12 @@ impl CellResults {
 
     pub fn summary(&self, measure: Measure) -> Summary {
         Summary::of(&self.samples(measure))
+    }
+
+    /// Returns the value that stands for all runs in tables and stacked bars.
+    pub fn centre(&self, measure: Measure) -> f64 {
+        let summary = self.summary(measure);
+        if self.shows_means { summary.mean } else { summary.p50 }
     }
 
     /// Returns the number of runs whose recovery time is unknown, and the reason for the first of

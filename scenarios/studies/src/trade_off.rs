@@ -16,8 +16,8 @@ use stormglass_sim::time::Span;
 
 use crate::campaign::{self, Next};
 use crate::failover::{
-    ATTEMPTS, FailoverStudy, MAX_SECS, MIN_STANDSTILL, checkpoint_time, completed_checkpoints,
-    peak_load, span, standstill, with_fault,
+    ATTEMPTS, FailoverStudy, MAX_SECS, MIN_STANDSTILL, WorkerLoss, checkpoint_time,
+    completed_checkpoints, longest_snapshot, peak_load, span, standstill, with_fault,
 };
 use crate::sweep::facts::Measure;
 use crate::sweep::grid::{Grid, GridAxis};
@@ -28,7 +28,7 @@ use crate::sweep::{Sweep, SweepRun};
 pub const NEGLIGIBLE_COST: f64 = 0.01;
 /// Interval from which a search starts if the job takes no checkpoints.
 pub(crate) const FIRST_INTERVAL: f64 = 60.0;
-const MAX_INTERVALS: usize = 7;
+const MAX_INTERVALS: usize = 8;
 const MIN_INTERVAL: f64 = 0.1;
 /// Factor by which the grid reaches beyond the intervals of interest.
 const REACH: f64 = 4.0;
@@ -37,7 +37,7 @@ const MAX_CHECKPOINTS: f64 = 100.0;
 /// Least share of the time that a job needs to catch up.
 const MIN_SPARE: f64 = 0.01;
 /// Time after its start in which a job settles.
-const WARM_UP: f64 = 15.0;
+const WARM_UP: f64 = 10.0;
 /// Factor by which an input is longer than its estimate.
 const MARGIN: f64 = 1.25;
 /// Simulated records of a run: at least, and for each task of the widest vertex.
@@ -65,15 +65,9 @@ pub fn formula(job: &Scenario, mtbf: Span) -> FormulaParameters {
     FormulaParameters { cost: standstill(job), mtbf: mtbf.as_secs_f64() / load, restart: 0.0 }
 }
 
-/// Returns the time for which a snapshot blocks the tasks of a vertex.
-pub fn snapshot_time(job: &Scenario, vertex: &str) -> Span {
-    let stated = job.topology.snapshot_cpu.get(vertex).copied();
-    stated.unwrap_or(job.topology.vertices[vertex].snapshot_cpu)
-}
-
 /// Returns a setting for the cost of a snapshot, if the job states none.
 pub fn assumed_cost(job: &Scenario) -> Option<Override> {
-    let is_free = job.topology.vertices.keys().all(|name| snapshot_time(job, name).is_zero());
+    let is_free = longest_snapshot(job).is_zero();
     let key = ["topology", "snapshot-cpu", busiest_vertex(job).0];
     (is_free && job.recovery.takes_checkpoints()).then(|| Override::at(&key, span(MIN_STANDSTILL)))
 }
@@ -111,13 +105,15 @@ impl FailoverStudy<'_> {
             .max(checkpoint_time(job) + job.checkpoint.min_pause.as_secs_f64())
             .max(self.downtime(job) / spare / MAX_CHECKPOINTS)
             .max(MIN_INTERVAL);
-        let wanted = best.min(REACH * own.max(cheap)).max(own).max(REACH * shortest);
-        let longest = (REACH * wanted).min(timeout.as_secs_f64() / 2.0);
+        let wanted = best.min(REACH * own.max(cheap)).max(REACH * shortest);
+        let longest = (REACH * wanted).min(mtbf.as_secs_f64()).max(2.0 * own);
+        let longest = longest.min(timeout.as_secs_f64() / 2.0);
         let mut ratio = 2.0;
         loop {
             let steps = |factor: f64| (libm::log2(factor) / libm::log2(ratio)).max(0.0) as i32;
             let powers = -steps(own / shortest)..=steps(longest / own);
-            let values = powers.map(|power| span(own * libm::pow(ratio, power.into())).to_string());
+            let values =
+                powers.map(|power| multiple(own, libm::pow(ratio, power.into())).to_string());
             let values = Vec::from_iter(values);
             if values.len() <= MAX_INTERVALS {
                 return GridAxis::new(keys, &values.join(","));
@@ -126,10 +122,16 @@ impl FailoverStudy<'_> {
         }
     }
 
-    /// Returns a generous estimate of the time from a failure until tasks run again.
+    /// Returns an estimate of the time from a failure until tasks run again.
     fn downtime(&self, job: &Scenario) -> f64 {
-        let scheduling = job.cluster.heartbeat_timeout + job.cluster.restart_delay;
-        scheduling.as_secs_f64() + self.restore_time(job)
+        let cluster = &job.cluster;
+        let detection = match self.loss {
+            WorkerLoss::Process => {
+                cluster.heartbeat_interval * u64::from(cluster.heartbeat_failures)
+            }
+            WorkerLoss::Machine => cluster.heartbeat_timeout,
+        };
+        (detection + cluster.restart_delay).as_secs_f64() + self.restore_time(job)
     }
 
     /// Executes a sweep with one failure in each run. The shares of time in its rows are those of
@@ -161,11 +163,13 @@ impl FailoverStudy<'_> {
         let pause = job.checkpoint.min_pause.as_secs_f64();
         let mut period = interval(job).max(checkpoint_time(job) + pause);
         let spare = 1.0 - peak_load(job) - standstill(job) / period;
-        let mut allowed = MARGIN * (self.downtime(job) + period) / spare.max(MIN_SPARE) + period;
-        // The first checkpoint has all state, and heartbeats have a phase of their own.
         let moment = (index as f64 + 0.5) / seeds as f64;
+        let backlog =
+            self.downtime(job) + peak_load(job) * (moment * period + checkpoint_time(job));
+        let mut allowed = MARGIN * backlog / spare.max(MIN_SPARE) + period + WARM_UP;
+        // The first checkpoint has all state, and heartbeats have a phase of their own.
         let heartbeat = moment * job.cluster.heartbeat_interval.as_secs_f64();
-        let start = WARM_UP + self.restore_time(job) + MARGIN * period;
+        let start = WARM_UP + self.restore_time(job) + period;
         let (calm_input, scale) = (start + heartbeat, scale_for(job, start + period + allowed));
         let run = |job: Scenario| -> Result<SweepRun, Diagnostic> {
             let job = Arc::new(job.set_all(&[Override::new("scale", scale)])?);
@@ -202,6 +206,14 @@ impl FailoverStudy<'_> {
             allowed *= REACH;
         }
     }
+}
+
+/// Returns a multiple of an interval. One that ends in odd milliseconds is rounded to two digits.
+fn multiple(interval: f64, factor: f64) -> Span {
+    let millis = libm::round(interval * factor * 1e3).max(1.0) as u64;
+    let is_round = factor >= 1.0 || millis.is_multiple_of(5);
+    let step = if is_round { 1 } else { 10_u64.pow(millis.ilog10().saturating_sub(1)) };
+    Span::millis(millis.next_multiple_of(step))
 }
 
 /// Returns the number of real records that a simulated one stands for, in an input of this length.

@@ -199,8 +199,9 @@ fn figure(study: &FailoverStudy<'_>, page: &AdvicePage<'_>) -> Result<Plot, Diag
         rows.push(run.row);
         Next::Continue
     })?;
-    let (swept, notes) = (&SweepResults::new(&sweep.grid, rows), &[calibration_note(scenario)]);
-    Ok(Drawing::TradeOff(annotations).plot(&FigureInput { swept, scenario, notes }))
+    let (mut swept, notes) = (SweepResults::new(&sweep.grid, rows), &[calibration_note(scenario)]);
+    swept.show_means();
+    Ok(Drawing::TradeOff(annotations).plot(&FigureInput { swept: &swept, scenario, notes }))
 }
 
 fn scenario_file(

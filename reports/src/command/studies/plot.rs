@@ -132,6 +132,9 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
         notes,
         replays: Vec::new(),
     };
+    if preset.is_none() {
+        report.swept.show_means();
+    }
     let mut progress = Progress::new(&name, sweep.runs());
     let on_run = |run: SweepRun| {
         record_progress(&mut progress, &run);
@@ -168,11 +171,17 @@ pub(super) fn plan_trade_off(
     let assumed = trade_off::assumed_cost(job);
     let job = &job.set_all(assumed.as_slice())?;
     let sweep = Sweep::new(job, Grid { axes: vec![study.intervals(job, mtbf)?] }, seeds)?;
-    let ((vertex, load), formula) = (trade_off::busiest_vertex(job), trade_off::formula(job, mtbf));
-    let snapshot = trade_off::snapshot_time(job, vertex).as_secs_f64();
+    let (vertex, load) = trade_off::busiest_vertex(job);
+    let cost = failover::longest_snapshot(job).as_secs_f64();
+    let formula = FormulaParameters { cost, ..trade_off::formula(job, mtbf) };
+    let snapshot = failover::snapshot_time(job, vertex).as_secs_f64();
+    let elsewhere = match snapshot < formula.cost {
+        true => format!(", others for up to {}", quantity(formula.cost, Unit::Seconds)),
+        false => String::new(),
+    };
     let subtitle = format!(
         "One {} every {} (--mtbf), and no other fault or operation. The tasks of `{vertex}` have a \
-         load of {}, and a snapshot blocks them for {}{}.",
+         load of {}, and a snapshot blocks them for {}{elsewhere}{}.",
         study.loss.noun(),
         quantity(mtbf.as_secs_f64(), Unit::Seconds),
         quantity(load, Unit::Share),

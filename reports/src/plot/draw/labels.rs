@@ -6,7 +6,7 @@ use plotters::style::text_anchor::{HPos, VPos};
 
 use super::{AXIS_COLOUR, LABEL_SIZE, LINE_HEIGHT, PanelProjection, Pen, PixelPos, text_width};
 use crate::plot::font::Weight;
-use crate::plot::{Layer, Panel, SeriesStyle};
+use crate::plot::{Layer, Panel, SeriesStyle, quantity};
 
 /// Gap between the end of a line and its label, in pixels.
 const LABEL_GAP: f64 = 12.0;
@@ -120,6 +120,18 @@ impl<B: DrawingBackend> Pen<B> {
             self.dashed(&[(x, y - 6.0), (x, projection.inner.bottom)], 1.4, *look);
             let (at, colour) = ((x + 5.0, y), look.colour.dark());
             self.text(label, at, LABEL_SIZE, Weight::Regular, colour, (HPos::Left, VPos::Center));
+        }
+    }
+
+    /// Writes the value beside each mark of a series without a label.
+    pub(super) fn mark_values(&self, panel: &Panel, projection: &PanelProjection<'_>) {
+        for layer in &panel.layers {
+            let Layer::Marks { points, look, label } = layer else { continue };
+            for &(x, y, ..) in points.iter().filter(|_| label.is_empty()) {
+                let at = (projection.x(x) + 7.0, projection.y(y) - 9.0);
+                let (text, anchor) = (quantity(y, panel.y.unit), (HPos::Left, VPos::Center));
+                self.text(&text, at, LABEL_SIZE, Weight::Regular, look.colour.dark(), anchor);
+            }
         }
     }
 

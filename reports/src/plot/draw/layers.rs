@@ -13,7 +13,7 @@ const MARK_SIZE: f64 = 4.0;
 const HATCH_SPACING: f64 = 6.0;
 
 impl<B: DrawingBackend> Pen<B> {
-    pub(super) fn layer(&self, layer: &Layer, projection: &PanelProjection<'_>, layers: &[Layer]) {
+    pub(super) fn layer(&self, layer: &Layer, projection: &PanelProjection<'_>, bars: &[f64]) {
         match layer {
             Layer::Line { points, look, .. } => {
                 let path: Vec<PixelPos> =
@@ -35,7 +35,7 @@ impl<B: DrawingBackend> Pen<B> {
                 }
             }
             Layer::Bars { points, look, .. } => {
-                let half = bar_width(layers, projection) / 2.0;
+                let half = bar_width(bars, projection) / 2.0;
                 for (x, low, high) in points.iter().filter(|(_, low, high)| high > low) {
                     let ((x, bottom), (_, top)) =
                         (projection.project((*x, *low)), projection.project((*x, *high)));
@@ -108,14 +108,8 @@ impl<B: DrawingBackend> Pen<B> {
 }
 
 /// Returns the common width of a panel's bars: a fraction of the smallest distance between them.
-fn bar_width(layers: &[Layer], projection: &PanelProjection<'_>) -> f64 {
-    let bars = layers.iter().filter_map(|layer| match layer {
-        Layer::Bars { points, .. } => Some(points),
-        _ => None,
-    });
-    let mut positions: Vec<f64> = bars.flatten().map(|(x, ..)| projection.x(*x)).collect();
-    positions.sort_by(f64::total_cmp);
-    positions.dedup();
+fn bar_width(bars: &[f64], projection: &PanelProjection<'_>) -> f64 {
+    let positions = Vec::from_iter(bars.iter().map(|x| projection.x(*x)));
     let min_distance = positions.windows(2).map(|pair| pair[1] - pair[0]).fold(90.0, f64::min);
     min_distance * 0.72
 }

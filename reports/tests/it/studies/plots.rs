@@ -1,6 +1,6 @@
 //! Tests of `plot`, against calculations by hand that were written before its first run.
 //!
-//! With an interval T, the median failure comes T/2 after a checkpoint has completed. Then:
+//! With an interval T, the mean failure comes T/2 after a checkpoint has completed. Then:
 //!
 //! * age = T/2 + duration of a checkpoint
 //! * overhead = snapshot / T + (downtime + mean load * age) / MTBF
@@ -31,7 +31,7 @@ fn assert_by_hand(plot: &Value, by_hand: impl Fn(f64) -> [f64; 2]) {
     for (cell, interval) in intervals.iter().enumerate().rev().take(3) {
         let expected = by_hand(interval["number"].as_f64().unwrap());
         for (measure, expected) in ["overhead", "recovery-time"].into_iter().zip(expected) {
-            let found = plot["points"][cell]["measures"][measure]["p50"].as_f64().unwrap();
+            let found = plot["points"][cell]["measures"][measure]["mean"].as_f64().unwrap();
             assert!((found / expected - 1.0).abs() < 0.1, "{interval}: {found}, not {expected}");
         }
     }

@@ -6,6 +6,7 @@
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Alignment, Scenario, StateBackend};
 use stormglass_format::vertices::CHANGED_BYTES;
+use stormglass_sim::time::Span;
 use stormglass_sim::units::Bandwidth;
 
 use super::scheduling::SchedulingSettings;
@@ -23,11 +24,18 @@ const OVERHEAD: f64 = 1.25;
 const TOLERANCE: f64 = 0.05;
 
 /// Returns the time for which a checkpoint stops processing.
-pub(crate) fn standstill(Scenario { topology, .. }: &Scenario) -> f64 {
-    let pauses = topology.vertices.iter().map(|(name, vertex)| {
-        topology.snapshot_cpu.get(name).unwrap_or(&vertex.snapshot_cpu).as_secs_f64()
-    });
-    pauses.fold(MIN_STANDSTILL, f64::max)
+pub(crate) fn standstill(job: &Scenario) -> f64 {
+    longest_snapshot(job).as_secs_f64().max(MIN_STANDSTILL)
+}
+
+/// Returns the time for which a snapshot blocks the tasks of a vertex.
+pub fn snapshot_time(job: &Scenario, vertex: &str) -> Span {
+    let stated = job.topology.snapshot_cpu.get(vertex).copied();
+    stated.unwrap_or(job.topology.vertices[vertex].snapshot_cpu)
+}
+
+pub fn longest_snapshot(job: &Scenario) -> Span {
+    job.topology.vertices.keys().map(|name| snapshot_time(job, name)).max().unwrap_or_default()
 }
 
 fn transfer_time(bytes: f64, speed: Option<Bandwidth>) -> f64 {

@@ -168,8 +168,10 @@ impl SweepReport<'_> {
 
     fn html(&self, plot: &Plot, formulas: &str) -> String {
         let preset = self.figure.and_then(|name| figure::find(name).ok());
-        let legend =
-            "median (5th to 95th percentile); also in points.csv, and each run in runs.csv";
+        let centre = if self.swept.points[0].shows_means { "mean" } else { "median" };
+        let legend = &format!(
+            "{centre} (5th to 95th percentile); also in points.csv, and each run in runs.csv"
+        );
         let mut notes = self.notes.clone();
         notes.extend(self.replays.iter().map(|command| ("replay", command.clone())));
         let document = Document {
