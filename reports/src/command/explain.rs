@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use serde_json::json;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_harness::help::heading;
@@ -235,7 +236,15 @@ fn wait_lines(setup: &Setup, violation: &Violation, names: &Names<'_>) -> Vec<Li
         let mut facts = Vec::new();
         wait.facts(&mut |name, fact| facts.push((name, fact)));
         let text = format!("waits for {}", names.fill(wait.kind().text, &facts, None));
-        LifeLine { at_ns: since.nanos(), place: names.task(task), text, kind: LineKind::Data }
+        let kind = match wait {
+            Wait::Deployment
+            | Wait::Start
+            | Wait::Restart
+            | Wait::Operation { .. }
+            | Wait::Commit { is_complete: false, .. } => LineKind::Control,
+            _ => LineKind::Data,
+        };
+        LifeLine { at_ns: since.nanos(), place: names.task(task), text, kind }
     });
     lines.collect()
 }
@@ -364,12 +373,16 @@ impl Explanation<'_> {
         // The causal chain is left out if the records alone explain the failure.
         let records_suffice = lives::is_about_data(self.violation)
             && (!differences.is_empty() || !lines.is_empty() && !is_guess)
-            && (self.violation.invariant() != Invariant::Progress || !messages.is_empty());
+            && self.violation.invariant() != Invariant::Progress;
+        let is_standstill_explained = match self.waits.first() {
+            Some(oldest) => oldest.kind != LineKind::Control,
+            None => self.violation.invariant() == Invariant::Progress && !messages.is_empty(),
+        };
         let differences = Vec::from_iter(differences.iter().map(|wrong| wrong.render(terminal)));
         let shows_curve = terminal.is_verbose() || !self.failure_curve.is_empty();
         let steps = self.operator_section();
         let shows_chain =
-            self.shows_all || !records_suffice && steps.is_empty() && self.waits.is_empty();
+            self.shows_all || !records_suffice && steps.is_empty() && !is_standstill_explained;
         let query_lines = if self.shows_all { usize::MAX } else { QUERY_LINES };
         join_sections([
             failure::page(&self.report) + &terminal.details(|| self.job_line()),

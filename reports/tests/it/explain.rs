@@ -288,6 +288,7 @@ fn the_answers_to_a_lost_commit_are_shown() {
     let settings = "topology.services.publish = 'out'\nservices.out.kind = 'table-format'";
     let text = explain_words("lost-race-ignored", settings);
     assert!(text.contains("receives metadata (snapshots 1, last checkpoint none)"), "{text}");
+    assert!(text.contains("sends commit (table") && !text.contains("Causal chain"), "{text}");
 }
 
 #[test]
@@ -362,4 +363,86 @@ fn named_records_are_no_guess_and_unused_views_are_left_out() {
     );
     assert!(text.contains("INSERT INTO f") && !text.contains("CREATE VIEW"), "{text}");
     assert!(text.contains("Lives of 2 records") && !text.contains("by a guess"), "{text}");
+}
+
+/// Runs a line of the shell, and returns its text on one line.
+fn one_line(folder: &Folder, line: &str) -> String {
+    let output = folder.shell(line);
+    assert_eq!(output.code, Some(1), "{output:?}");
+    Vec::from_iter(output.out.split_whitespace()).join(" ")
+}
+
+#[test]
+fn a_wrong_snapshot_of_thousands_of_keys_names_one_with_both_values() {
+    let folder = Folder::new("thousands-of-keys");
+    let scenario = "name = 'words'
+        topology = { name = 'word-count', parallelism.count = 1 }
+        input = { rate = '2000/s', words = { count = 3000, vocabulary = 50000, skew = 0.0 } }
+        state = { backend = 'remote', cache = 10 }";
+    folder.write("job.toml", scenario);
+    let text = one_line(&folder, "stormglass explain job.toml --bug changed-rows-dropped");
+    assert!(text.contains("\") has nothing in `count`; expected 1"), "{text}");
+}
+
+#[test]
+fn a_wrong_key_group_names_a_key_with_both_values() {
+    let line = "stormglass explain states --bug ttl-ignored --set 'fault=[]'";
+    let text = one_line(&Folder::new("wrong-key-group"), line);
+    assert!(text.contains(": key (\"") && text.contains("`; expected "), "{text}");
+}
+
+#[test]
+fn a_stuck_task_says_what_it_waits_for() {
+    let text =
+        explain_words("fetch-awaited-forever", "fault = [{ at = '1s', crash.who = 'broker' }]");
+    assert!(text.contains("waits for the answer to a fetch from p"), "{text}");
+    assert!(!text.contains("Causal chain") && !text.contains("count[0] waits"), "{text}");
+}
+
+/// Explains a query over a changelog, whose table is wrong because no row is expected.
+fn explain_changes(folder: &Folder, query: &str, options: &str) -> String {
+    let table = "CREATE TABLE o (id INT, k INT, v INT, PRIMARY KEY (id) NOT ENFORCED)
+        WITH ('connector' = 'kafka', 'format' = 'debezium-json')";
+    folder.write("job.sql", &format!("{table};\n{query}"));
+    folder.write("none.jsonl", "");
+    one_line(
+        folder,
+        &format!("stormglass explain job.sql --set expected-rows.publish=none.jsonl {options}"),
+    )
+}
+
+#[test]
+fn the_first_wrong_changelog_is_named_with_its_records() {
+    let folder = Folder::new("wrong-changelog");
+    let first = r#"{"op":"c","after":{"id":1,"k":1}}
+        {"op":"c","after":{"id":2,"k":1}}"#;
+    for (last, mistake) in [
+        (r#"{"op":"d","before":{"id":3,"k":1}}"#, "-D (id=3, k=1) retracts a row"),
+        (r#"{"op":"c","after":{"id":2,"k":5}}"#, "(id=2, k=5) remain with the same upsert key"),
+    ] {
+        folder.write("o.jsonl", &format!("{first}\n{last}\n"));
+        let text =
+            explain_changes(&folder, "SELECT k, COUNT(*) FROM o GROUP BY k", "--input o=o.jsonl");
+        assert!(text.contains("first wrong changelog is that from o to the aggregation"), "{text}");
+        assert!(text.contains(mistake) && !text.contains("p0@0 arrives"), "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: many queries"]
+fn right_changelogs_are_not_accused_after_restarts() {
+    let folder = Folder::new("right-changelogs");
+    for query in [
+        "SELECT n, COUNT(*) FROM (SELECT k, COUNT(*) n FROM o GROUP BY k) WHERE n > 1 GROUP BY n",
+        "SELECT a.id, b.v FROM o a FULL JOIN o b ON a.k = b.id",
+        "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v, id) n FROM o) WHERE n < 4",
+        "SELECT id FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v, id) n FROM o) WHERE n < 4",
+        "SELECT id FROM o UNION ALL SELECT MAX(v) FROM o",
+        "SELECT id FROM o WHERE k IN (SELECT k FROM o)",
+        "SELECT k, v, COUNT(DISTINCT id) FROM o GROUP BY ROLLUP (k, v)",
+        "SELECT k FROM o INTERSECT ALL SELECT k FROM o",
+    ] {
+        let text = explain_changes(&folder, query, "");
+        assert!(text.contains("The table of") && !text.contains("wrong changelog"), "{text}");
+    }
 }

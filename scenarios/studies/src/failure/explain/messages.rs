@@ -6,7 +6,8 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::ClientMessage;
 use stormglass_scenarios::trace::{Trace, TraceEvent};
 use stormglass_sim::time::Instant;
-use stormglass_verdict::finding::{Invariant, Violation};
+use stormglass_verdict::finding::{Finding, Invariant, Violation};
+use stormglass_verdict::pending::Pending;
 
 use super::lives::{LifeEvent, LifeFinder, Lives, blamed_component};
 use super::state::DebugTree;
@@ -73,9 +74,12 @@ fn is_about_delivery(trace: &Trace, violation: &Violation) -> bool {
     match violation.invariant() {
         _ if trace.divergence.is_some() => false,
         I::OutputEqualsOracle => trace.tables.is_empty(),
+        I::Progress => match violation.finding {
+            Finding::Unfinished { what } => matches!(what.pending, Pending::Outputs { .. }),
+            _ => false,
+        },
         I::NoLoss
         | I::NoDuplicate
-        | I::Progress
         | I::VisibleOnlyWhenComplete
         | I::PublishedMessages
         | I::ServiceRules => true,

@@ -87,6 +87,9 @@ impl DebugTree {
 
     /// Formats the value without the syntax of Rust: `metadata (last checkpoint 2)`.
     pub(super) fn to_words(&self) -> String {
+        if let ("SinkRecord", [_id, (_, values)]) = (self.head.as_str(), &self.children[..]) {
+            return values.to_words();
+        }
         let shown = self.children.iter().take(MAX_ELEMENTS);
         let mut parts = Vec::from_iter(shown.map(|(key, value)| match key {
             Some(key) => format!("{} {}", key.to_words(), value.to_words()),
@@ -97,7 +100,6 @@ impl DebugTree {
         match (self.open, &parts[..]) {
             (None, _) => name,
             (Some('('), [inner]) if self.head == "Some" => inner.clone(),
-            (_, [_id, values]) if self.head == "SinkRecord" => values.clone(),
             (Some('('), [inner]) => format!("{name} {inner}"),
             _ => format!("{name} ({})", parts.join(", ")).trim_start().to_string(),
         }
