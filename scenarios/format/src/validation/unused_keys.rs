@@ -39,12 +39,15 @@ impl Scenario {
             }
             let mut keys = Vec::new();
             for pattern in patterns.split_whitespace() {
-                match pattern.strip_prefix("VERTEX.") {
-                    Some(key) => {
-                        let names = self.topology.vertices.keys();
-                        keys.extend(names.map(|name| format!("topology.vertices.{name}.{key}")));
-                    }
-                    None => keys.push(pattern.to_string()),
+                if let Some(key) = pattern.strip_prefix("VERTEX.") {
+                    let names = self.topology.vertices.keys();
+                    keys.extend(names.map(|name| format!("topology.vertices.{name}.{key}")));
+                } else if pattern.starts_with("services.") {
+                    keys.extend(
+                        self.cluster.services.keys().map(|name| pattern.replace('*', name)),
+                    );
+                } else {
+                    keys.push(pattern.to_string());
                 }
             }
             keys.retain(|key| self.origin.has_key(key) && self.origin.as_written().has_key(key));
@@ -91,7 +94,7 @@ impl Scenario {
         rule(
             (*recovery, self.guarantee) != (RecoveryMechanism::Acking, Guarantee::AtMostOnce),
             "acks, which at-most-once lacks",
-            "acking",
+            "acking.message-timeout acking.commit-interval services.*.roll-interval",
         );
         rule(
             !has_topics,

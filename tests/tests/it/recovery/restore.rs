@@ -1,0 +1,84 @@
+//! Under each mechanism, state takes memory, and its restore takes the time computed by hand.
+
+use std::sync::Arc;
+
+use stormglass_format::scenario::{RecoveryMechanism, Scenario};
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_sim::time::Span;
+use stormglass_tests::runs::{assert_holds, setup};
+
+const NEW_POD: &str = include_str!("../../../cases/restore/new-pod.toml");
+const SCALE_OUT: &str = include_str!("../../../cases/restore/scale-out.toml");
+
+/// Two tasks with 4 MB each, of which one is lost.
+const CRASH: &str = "name = 'crash'
+    guarantee = 'at-least-once'
+    input = { rate = '4/s', partitions = 1, for = '10s' }
+    cluster = { workers = 2, cores = 4, restore-bandwidth = '1MB/s' }
+    fault = [{ at = '50%', crash.who = 'worker-of:total' }]
+    [topology]
+    name = 'crash'
+    vertices.read = {}
+    vertices.total = { tasks = 2, inputs.read = 'hash', state = '8MB' }";
+const UNKEYED: &str = "topology.vertices.total.inputs.read=rebalance";
+
+fn run(text: &str, settings: &[&str]) -> RunOutcome {
+    let scenario = Scenario::parse_with(text, "restore.toml", settings).unwrap();
+    let outcome = setup(&Arc::new(scenario), 0).run();
+    assert_holds(&outcome);
+    outcome
+}
+
+fn assert_takes(time: Span, seconds: f64, settings: &[&str]) {
+    assert!((time.as_secs_f64() / seconds - 1.0).abs() < 0.1, "{time} with {settings:?}");
+}
+
+#[test]
+fn each_mechanism_loads_at_the_restore_bandwidth_and_more_tasks_share_the_work() {
+    for mechanism in ["checkpoints", "micro-batches", "stateful-bolts", "changelog"] {
+        let recovery = format!("recovery={mechanism}");
+        for (shape, seconds) in [(UNKEYED, 4.0), ("topology.parallelism.total=4", 2.0)] {
+            let settings = [recovery.as_str(), shape];
+            assert_takes(run(CRASH, &settings).restarts[0].restore, seconds, &settings);
+        }
+    }
+}
+
+#[test]
+fn inline_snapshots_and_the_disk_of_a_broker_take_time() {
+    let slow_disk =
+        ["recovery=changelog", "cluster.restore-bandwidth=1GB/s", "disk.bandwidth=1MB/s"];
+    for settings in [&["state.backend=memory"][..], &slow_disk[..]] {
+        assert_takes(run(CRASH, settings).restarts[0].restore, 4.0, settings);
+    }
+}
+
+#[test]
+fn state_takes_memory_under_each_mechanism() {
+    for mechanism in RecoveryMechanism::ALL {
+        let recovery = format!("recovery={}", mechanism.name());
+        let bytes = run(CRASH, &[&recovery, "fault=[]"]).resources.peak_memory_bytes;
+        assert!((7_900_000..17_000_000).contains(&bytes), "{bytes} with {recovery}");
+    }
+}
+
+#[test]
+#[ignore = "slow: 84 minutes of virtual time"]
+fn a_changelog_of_200_gb_takes_its_time_unless_the_disk_is_kept() {
+    assert_takes(run(NEW_POD, &["thresholds=[]"]).restarts[0].restore, 5_000.0, &[]);
+    let kept = "fault=[{ at = '30%', crash-machine = { who = 'worker-1', down = '10s' } }]";
+    assert!(run(NEW_POD, &[kept]).restarts[0].restore < Span::secs(1));
+}
+
+#[test]
+fn rescales_deal_out_the_whole_state() {
+    let life = "operation=[{ at = '25s', upgrade.parallelism.total = 8 }, \
+        { at = '65s', upgrade = { parallelism.total = 5, stop = 'cancel' } }]";
+    for shape in ["state.incremental=false", "state.incremental=true", UNKEYED] {
+        let outcome = run(SCALE_OUT, &[life, shape]);
+        for (index, seconds) in [(0, 5.0), (1, 8.0)] {
+            let upgrade = &outcome.upgrades[index];
+            assert_takes(upgrade.reading_at.unwrap().since(upgrade.at), seconds, &[shape]);
+        }
+    }
+}
