@@ -162,3 +162,21 @@ fn records_are_removed_from_anywhere_in_the_input() {
     let beyond = folder.run(&["run", "job.toml", "--set", "input.keep=[8, '300..302']"]);
     assert_refused(&beyond, &["there is no record 302", "from 1 to 301"]);
 }
+
+#[test]
+#[ignore = "slow: each run has two jobs"]
+fn records_are_removed_from_the_topic_of_another_job() {
+    let folder = Folder::new("shrink_topic");
+    let writer = "name = 'up'
+        topology.name = 'word-count'
+        input = { rate = '20/s', words.count = 60 }";
+    let reader = "name = 'down'
+        input = { partitions = 1, topic.from = 'up.toml' }
+        topology.name = 'q'
+        topology.sql = '''CREATE TABLE w (word STRING, c INT);
+            SELECT n, COUNT(*) FROM (SELECT word, COUNT(*) n FROM w GROUP BY word) GROUP BY n'''";
+    folder.write("up.toml", writer);
+    folder.write("job.toml", reader);
+    folder.shell("stormglass run job.toml --bug retraction-ignored --case it.case.json");
+    assert_contains(&folder.run(&["shrink", "it.case.json"]).out, &["60 records to 2,"]);
+}

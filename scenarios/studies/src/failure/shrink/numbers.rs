@@ -38,13 +38,18 @@ impl Shrinker<'_> {
     /// Reduces the input: ends it earlier, moves faults and operations earlier, and lowers its
     /// rate.
     pub(super) fn shrink_records(&mut self) {
-        // The number of kept records says nothing about the length of the input.
-        if self
-            .topics()
-            .iter()
-            .any(|topic| self.search.best.text.get(&format!("{}.keep", topic.key)).is_some())
-        {
-            return;
+        for topic in self.topics() {
+            let keep = format!("{}.keep", topic.key);
+            // The number of kept records says nothing about the length of the input.
+            if self.search.best.text.get(&keep).is_some() {
+                return;
+            }
+            // With `keep`, a job reads a copy of another's topic, whose first records can differ.
+            let mut copied = self.search.best.clone();
+            copied.text.set(&keep, topic.kept.write());
+            if topic.rate.is_none() && self.search.accept_first(vec![copied]).is_some() {
+                return self.remove_records();
+            }
         }
         loop {
             let before = self.search.accepted;
