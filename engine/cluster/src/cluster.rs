@@ -341,6 +341,8 @@ pub struct ReplacementSettings {
     pub restore_rate: Option<u64>,
     /// Bytes per second that a broker reads of changelogs; `None` if that takes no time.
     pub changelog_read_rate: Option<u64>,
+    /// Bytes per second of a worker's link, for state that comes with a deployment.
+    pub link_rate: Option<u64>,
     /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
     /// spread them again.
     pub tasks_stay: bool,

@@ -254,10 +254,12 @@ pub(crate) fn load_received(task: TaskId, bytes: u64, since: Instant, env: &mut 
     }
 }
 
-/// Loads a snapshot that has arrived with the deployment.
+/// Loads a snapshot that comes with the deployment, whose size on the wire leaves it out.
 pub(crate) fn load_inline(task: TaskId, data: &Payload, env: &mut Env) -> Option<Snapshot> {
-    if load_time(data.size(), env).as_millis() > 0 {
-        load_in_parallel(task, data.size(), Span::ZERO, env);
+    let rate = env.cluster.control.replacement.link_rate;
+    let download = rate.map_or(Span::ZERO, |rate| Span::secs(1).scale(data.size(), rate.max(1)));
+    if load_time(data.size(), env).max(download).as_millis() > 0 {
+        load_in_parallel(task, data.size(), download, env);
     }
     Snapshot::decode(data)
 }

@@ -25,6 +25,7 @@ const SETTINGS: ControlSettings = ControlSettings {
         first_deploy_cpu: Span::ZERO,
         restore_rate: None,
         changelog_read_rate: None,
+        link_rate: None,
     },
     scheduler: Scheduler::Even,
 };

@@ -130,7 +130,7 @@ const fn barriers(barriers: &CheckpointSettings) -> BarrierMode {
     }
 }
 
-fn control(Scenario { cluster, disk, .. }: &Scenario) -> ControlSettings {
+fn control(Scenario { cluster, disk, network, .. }: &Scenario) -> ControlSettings {
     let interval = cluster.heartbeat_interval;
     ControlSettings {
         heartbeat_interval: interval,
@@ -157,6 +157,7 @@ fn control(Scenario { cluster, disk, .. }: &Scenario) -> ControlSettings {
             tasks_stay: !cluster.spread_tasks,
             restore_rate: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
             changelog_read_rate: Some(disk.bandwidth.0),
+            link_rate: network.worker_bandwidth.or(network.bandwidth).map(|bandwidth| bandwidth.0),
         },
         scheduler: cluster.scheduler,
     }

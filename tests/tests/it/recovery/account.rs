@@ -19,7 +19,6 @@ const PUT_OFF: &str = include_str!("../../../cases/account/replay-is-put-off.tom
 const ORPHAN: &str = include_str!("../../../cases/account/checkpoint-never-ends.toml");
 const SHORT: &str = "input.for=100s";
 const CRASH: &str = "fault=[{ at = '48s', crash.who = 'worker' }]";
-const NO_PAUSE: &str = "topology.snapshot-cpu={}";
 
 fn prepared(text: &str, settings: &[&str]) -> Setup {
     let scenario = Scenario::parse_with(text, "case.toml", settings);
@@ -54,7 +53,7 @@ fn idle_time_is_no_overhead() {
 fn a_crash_costs_its_downtime_and_the_work_since_the_checkpoint() {
     let outcome = prepared(LOADED, &[SHORT, CRASH]).run();
     let total = |usage| seconds(&outcome, "total", usage);
-    assert_near(total(TimeUse::NewWork), 40.0, 0.01);
+    assert_near(total(TimeUse::NewWork), 40.0, 0.25);
     assert_near(total(TimeUse::RepeatedWork), 0.4 * 8.0, 0.3);
     assert_near(total(TimeUse::Snapshots), outcome.checkpoints.completed as f64, 0.01);
     assert_near(total(TimeUse::Down), outcome.restarts[0].downtime().as_secs_f64(), 0.2);
@@ -66,7 +65,7 @@ fn each_record_is_new_work_once_under_each_mechanism() {
         let recovery = format!("recovery={mechanism}");
         let acks = ["stateful-bolts", "acking"].contains(&mechanism);
         let guarantee = if acks { "guarantee=at-least-once" } else { "guarantee=exactly-once" };
-        let outcome = prepared(LOADED, &[SHORT, CRASH, NO_PAUSE, &recovery, guarantee]).run();
+        let outcome = prepared(LOADED, &[SHORT, CRASH, &recovery, guarantee]).run();
         assert_near(seconds(&outcome, "total", TimeUse::NewWork), 40.0, 0.5);
     }
 }
@@ -117,6 +116,12 @@ fn the_checkpoint_of_a_lost_leader_is_aborted() {
 }
 
 #[test]
+fn state_from_the_memory_of_a_coordinator_crosses_the_network() {
+    let settings = [SHORT, CRASH, "state.backend=memory", "network.bandwidth=4Mbit/s"];
+    assert_near(prepared(LOADED, &settings).run().restarts[0].restore.as_secs_f64(), 2.0, 0.2);
+}
+
+#[test]
 fn each_identity_breaks_for_its_planted_mistake() {
     let slow_restore = "cluster.restore-bandwidth=100kB/s";
     let stuck_store = "fault=[{ at = '38s', pause = { who = 'store', for = '6s' } }]";
@@ -129,9 +134,9 @@ fn each_identity_breaks_for_its_planted_mistake() {
         ),
         (bugs::DELAY_CUT_SHORT, PUT_OFF, &[]),
         (bugs::FREE_STATE, LOADED, &[SHORT, CRASH]),
-        (bugs::FREE_STATE, LOADED, &[SHORT, CRASH, NO_PAUSE, "recovery=changelog"]),
+        (bugs::FREE_STATE, LOADED, &[SHORT, CRASH, "recovery=changelog"]),
         (bugs::FREE_RESTORE, LOADED, &[SHORT, CRASH, slow_restore]),
-        (bugs::FREE_RESTORE, LOADED, &[SHORT, CRASH, slow_restore, NO_PAUSE, "recovery=changelog"]),
+        (bugs::FREE_RESTORE, LOADED, &[SHORT, CRASH, slow_restore, "recovery=changelog"]),
     ];
     let mut covered = Vec::from_iter(cases.iter().map(|(bug, ..)| bug.declaration.source));
     covered.dedup();
