@@ -62,12 +62,12 @@ impl Names<'_> {
         let job_warnings = outcome.warnings.iter().filter(|warning| {
             !matches!(warning, Warning::BugNotReached { .. } | Warning::BugNotNoticed { .. })
         });
-        let is_defect = |warning: &&Warning| matches!(warning, Warning::FlinkDefect { .. });
-        let defects = outcome.warnings.iter().filter(is_defect).map(|defect| self.warning(defect));
-        let defects = Vec::from_iter(defects).join("; ");
-        let of_job = job_warnings.map(|warning| match is_defect(&warning) {
-            true => (warning.name(), defects.clone()),
-            false => (warning.name(), self.warning(warning)),
+        let of_job = job_warnings.map(|warning| match warning {
+            Warning::FlinkDefect { .. } | Warning::SettingInapplicable { .. } => {
+                let alike = outcome.warnings.iter().filter(|other| other.name() == warning.name());
+                (warning.name(), Vec::from_iter(alike.map(|other| self.warning(other))).join("; "))
+            }
+            _ => (warning.name(), self.warning(warning)),
         });
         let uncompared = outcome.uncompared().map(|why| {
             (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
