@@ -33,7 +33,7 @@ const MIN_INTERVAL: f64 = 0.1;
 /// Factor by which the grid reaches beyond the intervals of interest.
 const REACH: f64 = 4.0;
 /// Most checkpoints during a recovery. More would not shorten it, and take long to simulate.
-const MAX_CHECKPOINTS: f64 = 100.0;
+const MAX_CHECKPOINTS: f64 = 40.0;
 /// Least share of the time that a job needs to catch up.
 const MIN_SPARE: f64 = 0.01;
 /// Time after its start in which a job settles.
@@ -106,8 +106,9 @@ impl FailoverStudy<'_> {
             .max(self.downtime(job) / spare / MAX_CHECKPOINTS)
             .max(MIN_INTERVAL);
         let wanted = best.min(REACH * own.max(cheap)).max(REACH * shortest);
-        let longest = (REACH * wanted).min(mtbf.as_secs_f64()).max(2.0 * own);
-        let longest = longest.min(timeout.as_secs_f64() / 2.0);
+        let longest = (REACH * wanted).max(2.0 * own);
+        let longest = longest.min(timeout.min(mtbf).as_secs_f64() / 2.0);
+        let shortest = shortest.min(longest.max(own) / REACH);
         let mut ratio = 2.0;
         loop {
             let steps = |factor: f64| (libm::log2(factor) / libm::log2(ratio)).max(0.0) as i32;
@@ -191,6 +192,10 @@ impl FailoverStudy<'_> {
         let mut attempts = 1..ATTEMPTS;
         loop {
             let mut failed = run(self.scenario_of(job, at, at + allowed.min(MAX_SECS))?)?;
+            // A job that falls behind anyway is soon as late as without the failure.
+            if failed.outcome.shortfall.is_some() {
+                return Ok(without_result(failed, UnknownRecovery::BaselineUnfinished));
+            }
             if let Some(why) = failed.outcome.recovery_time.unknown() {
                 return Ok(without_result(failed, why));
             }

@@ -20,7 +20,7 @@ use stormglass_studies::failover::{FailoverStudy, TriedSettings, WorkerLoss};
 use stormglass_studies::sweep::SweepResults;
 use stormglass_topologies::Registry;
 
-use super::plot::{DEFAULT_SEEDS, plan_trade_off};
+use super::plot::{default_seeds, plan_trade_off};
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::progress::StatusLine;
@@ -190,7 +190,7 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
 fn figure(study: &FailoverStudy<'_>, page: &AdvicePage<'_>) -> Result<Plot, Diagnostic> {
     let Advice { today, advised, .. } = page.advice;
     let (scenario, mtbf) = (&advised.scenario, page.goals.mtbf);
-    let (sweep, mut annotations) = plan_trade_off(study, scenario, mtbf, DEFAULT_SEEDS)?;
+    let (sweep, mut annotations) = plan_trade_off(study, scenario, mtbf, default_seeds(scenario))?;
     annotations.subtitle = format!("For your goals: {}. {}", page.title(), annotations.subtitle);
     annotations.settings =
         vec![("today's interval", today.interval()), (page.advised_label(), advised.interval())];

@@ -34,7 +34,8 @@ use crate::{files, shell};
 
 mod question;
 
-pub(super) const DEFAULT_SEEDS: Range<u64> = 0..5;
+/// Number of workers above which a run takes so long that there are fewer by default.
+const MANY_WORKERS: u16 = 8;
 const DEFAULT_MTBF: Span = Span::hours(1);
 
 #[derive(Clone, Debug, Args)]
@@ -51,7 +52,7 @@ pub struct PlotArgs {
     #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
     #[arg(help_heading = heading::FAULTS)]
     pub failure: Option<WorkerLoss>,
-    /// Seeds of each point: N or A..B [default: 5]
+    /// Seeds of each point: N or A..B [default: 5, or 3 above 8 workers]
     #[arg(short, long, value_parser = values::seeds, help_heading = heading::FAULTS)]
     pub seeds: Option<Range<u64>>,
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
@@ -87,7 +88,7 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
     let loss = args.failure.unwrap_or(WorkerLoss::of(&given));
     let jobs = crate::command::job_count(args.jobs);
     let study = FailoverStudy::new(registry, loss, jobs, &|_| {});
-    let seeds = args.seeds.clone().unwrap_or(DEFAULT_SEEDS);
+    let seeds = args.seeds.clone().unwrap_or(default_seeds(&given));
 
     let (mut job, mut notes) = (given.clone(), Vec::new());
     let needs_code = preset.as_ref().is_some_and(|preset| preset.job.needs.is_some());
@@ -161,6 +162,10 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
     Ok(result)
 }
 
+pub(super) fn default_seeds(job: &Scenario) -> Range<u64> {
+    if job.cluster.workers > MANY_WORKERS { 0..3 } else { 0..5 }
+}
+
 /// Returns the sweep of a job over its intervals, and the assumptions of its figure.
 pub(super) fn plan_trade_off(
     study: &FailoverStudy<'_>,
@@ -181,7 +186,7 @@ pub(super) fn plan_trade_off(
     };
     let subtitle = format!(
         "One {} every {} (--mtbf), and no other fault or operation. The tasks of `{vertex}` have a \
-         load of {}, and a snapshot blocks them for {}{elsewhere}{}.",
+         mean load of {}, and a snapshot blocks them for {}{elsewhere}{}.",
         study.loss.noun(),
         quantity(mtbf.as_secs_f64(), Unit::Seconds),
         quantity(load, Unit::Share),

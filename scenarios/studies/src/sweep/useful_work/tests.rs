@@ -57,7 +57,7 @@ fn what_is_measured_is_held_against_the_formula() {
     let second = 1_000_000_000;
     let point = CellResults {
         runs: vec![run(690_000, 3 * second), run(710_000, 3 * second)],
-        skips_unjudged: false,
+        ..CellResults::default()
     };
     let [compared] = compare(assumptions, &[(7.0, &point)])[..] else { panic!() };
     assert_eq!((compared.failures, compared.measured, compared.model), (14, 0.7, 0.7));
