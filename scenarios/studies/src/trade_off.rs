@@ -16,7 +16,7 @@ use stormglass_sim::time::Span;
 
 use crate::campaign::{self, Next};
 use crate::failover::{
-    ATTEMPTS, FailoverStudy, MAX_SECS, MIN_STANDSTILL, WorkerLoss, checkpoint_time,
+    ATTEMPTS, FailoverStudy, MAX_LOAD, MAX_SECS, MIN_STANDSTILL, WorkerLoss, checkpoint_time,
     completed_checkpoints, longest_snapshot, peak_load, span, standstill, with_fault,
 };
 use crate::sweep::facts::Measure;
@@ -167,7 +167,7 @@ impl FailoverStudy<'_> {
         let moment = (index as f64 + 0.5) / seeds as f64;
         let backlog =
             self.downtime(job) + peak_load(job) * (moment * period + checkpoint_time(job));
-        let mut allowed = MARGIN * backlog / spare.max(MIN_SPARE) + period + WARM_UP;
+        let mut allowed = MARGIN * backlog / spare.max(1.0 - MAX_LOAD) + period + WARM_UP;
         // The first checkpoint has all state, and heartbeats have a phase of their own.
         let heartbeat = moment * job.cluster.heartbeat_interval.as_secs_f64();
         let start = WARM_UP + self.restore_time(job) + period;
@@ -184,7 +184,7 @@ impl FailoverStudy<'_> {
         let checkpoints = completed_checkpoints(&calm.outcome);
         let last = checkpoints.iter().rfind(|checkpoint| checkpoint.start < calm_input);
         let never_saves = job.recovery.takes_checkpoints() && checkpoints.is_empty();
-        if spare < MIN_SPARE || never_saves {
+        if never_saves {
             return Ok(without_result(calm, UnknownRecovery::BaselineUnfinished));
         }
         period = interval(job).max(last.map_or(0.0, |last| last.end - last.start + pause));

@@ -193,7 +193,7 @@ fn figure(study: &FailoverStudy<'_>, page: &AdvicePage<'_>) -> Result<Plot, Diag
     let (sweep, mut annotations) = plan_trade_off(study, scenario, mtbf, default_seeds(scenario))?;
     annotations.subtitle = format!("For your goals: {}. {}", page.title(), annotations.subtitle);
     annotations.settings =
-        vec![("today's interval", today.interval()), (page.advised_label(), advised.interval())];
+        vec![("today", today.interval()), (page.advised_label(), advised.interval())];
     let mut rows = Vec::new();
     study.sweep(&sweep, mtbf, |run| {
         rows.push(run.row);

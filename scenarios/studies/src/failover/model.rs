@@ -30,6 +30,9 @@ pub(crate) fn standstill(job: &Scenario) -> f64 {
 
 /// Returns the time for which a snapshot blocks the tasks of a vertex.
 pub fn snapshot_time(job: &Scenario, vertex: &str) -> Span {
+    if job.recovery.uses_changelogs() {
+        return Span::ZERO;
+    }
     let stated = job.topology.snapshot_cpu.get(vertex).copied();
     stated.unwrap_or(job.topology.vertices[vertex].snapshot_cpu)
 }
@@ -55,7 +58,9 @@ fn working_machines(Scenario { cluster, .. }: &Scenario) -> f64 {
 
 pub(crate) fn checkpoint_time(scenario: &Scenario) -> f64 {
     let Scenario { state, checkpoint, topology, .. } = scenario;
-    let is_incremental = state.incremental || state.backend == StateBackend::Remote;
+    let is_incremental = state.incremental
+        || scenario.recovery.uses_changelogs()
+        || state.backend == StateBackend::Remote;
     let interval = checkpoint.interval.max(checkpoint.min_pause).as_secs_f64();
     let bytes = scenario.vertex_flows().into_iter().map(|(name, flow)| {
         let vertex = &topology.vertices[name];
