@@ -120,7 +120,8 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
     let FormulaParameters { cost, mtbf, restart } = analysis.assumptions;
     let subtitle = format!(
         "Scenario {}: a checkpoint blocks its task for {}; the worker crashes every {} on average \
-         and restarts in {}. Bars: 2 standard errors. {}",
+         and restarts in {}. Spread: 2 standard errors on the left, 5th to 95th percentile on the \
+         right. {}",
         input.scenario.name,
         time(cost),
         time(mtbf),
