@@ -18,7 +18,7 @@ use stormglass_topologies::Registry;
 /// relative position in the input, and any that would outlast the run are healed at its end.
 pub fn short(name: &str) -> &'static [&'static str] {
     match name {
-        "flight-delays" => &["input.csv.limit=4000"],
+        "failover" | "flight-delays" => &["input.csv.limit=4000"],
         "word-count" => &["input.words.count=8000"],
         "accounts" | "coordinator-storm" | "elastic" | "interval" | "pipeline" => &[],
         "auctions" | "database" | "line-count" => &["input.generator.limit=3000"],
