@@ -113,7 +113,8 @@ fn a_case_of_another_build_is_still_broken() {
     let folder = Folder::new("another_build");
     let crash = r#"fault=[{ at = "3s", crash = { who = "worker" } }]"#;
     let run = ["run", "word-count", "--set", "input.words.count=4000", "--set", crash];
-    folder.run(&[&run[..], &BUG, &["--case", "one.case.json"]].concat());
+    let one_restart = ["--set", "cluster.spread-tasks=false"];
+    folder.run(&[&run[..], &one_restart, &BUG, &["--case", "one.case.json"]].concat());
     let mut case: serde_json::Value = serde_json::from_str(&folder.read("one.case.json")).unwrap();
     let (_, build) = case["program"].as_str().unwrap().split_once(", build ").unwrap();
     assert!(u64::from_str_radix(&build[..16], 16).is_ok(), "{build}");
