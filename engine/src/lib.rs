@@ -27,6 +27,7 @@
 //! * Inside a worker: `task` runs a component, whose state a [`state_backend`] keeps. Workers send
 //!   each other messages in the [`wire`] format.
 //! * Fault tolerance: the [`recovery`] mechanisms, and Storm's [`acker`].
+//! * For tests: `identity_bugs` has the planted mistakes that make a measurement wrong.
 //!
 //! Jobs are written against [`stormglass_api`]. Messages, settings and the traits of connectors are
 //! in [`stormglass_cluster`]. The runtime knows no connector by name.
