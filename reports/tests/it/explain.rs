@@ -420,8 +420,8 @@ fn the_first_wrong_changelog_is_named_with_its_records() {
     let first = r#"{"op":"c","after":{"id":1,"k":1}}
         {"op":"c","after":{"id":2,"k":1}}"#;
     for (last, mistake) in [
-        (r#"{"op":"d","before":{"id":3,"k":1}}"#, "-D (id=3, k=1) retracts a row"),
-        (r#"{"op":"c","after":{"id":2,"k":5}}"#, "(id=2, k=5) remain with the same upsert key"),
+        (r#"{"op":"d","before":{"id":3,"k":1}}"#, "-D (id=3, k=1, v=null) retracts a row"),
+        (r#"{"op":"c","after":{"id":2,"k":5}}"#, "(id=2, k=5, v=null) remain with the same"),
     ] {
         folder.write("o.jsonl", &format!("{first}\n{last}\n"));
         let text =

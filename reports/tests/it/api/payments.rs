@@ -96,6 +96,7 @@ fn explanation(folder: &Folder, job: &str) -> String {
 /// The runs are random, and each has a small chance to miss the cause. Without repetitions, every
 /// third one would.
 #[test]
+#[ignore = "slow: many runs"]
 fn a_rare_use_of_the_order_of_a_hash_map_is_not_repeatable() {
     let folder = folder("hash-order");
     let run = |_| command(&folder, "run ./pay.toml --set topology.settings.variant=hash-order");

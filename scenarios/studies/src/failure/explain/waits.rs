@@ -16,11 +16,18 @@ const MIN_WAIT: Span = Span::secs(1);
 /// time. The oldest is first.
 pub fn lasting_until(setup: &Setup, end: Instant) -> Vec<(Instant, TaskId, Wait)> {
     let mut run = super::unrecorded(setup.clone());
+    let log = setup.read_input();
     let mut began = BTreeMap::<(TaskId, Wait), Instant>::new();
     for sample in 1..SAMPLES {
         let now = Instant::ZERO + end.since(Instant::ZERO).scale(sample, SAMPLES);
         run.advance(now);
-        let waits = run.waits().into_iter();
+        let waits = run.waits().into_iter().filter(|(_, wait)| match wait {
+            // A service holds a fetch until it has a record.
+            Wait::Fetch { next: Some(next) } => {
+                next.offset() < log.partitions[usize::from(next.partition().0)].end_at(now)
+            }
+            _ => true,
+        });
         began = waits.map(|wait| (wait, began.get(&wait).copied().unwrap_or(now))).collect();
     }
     began.retain(|_, at| end.since(*at) >= MIN_WAIT);

@@ -19,6 +19,10 @@ const FEW_RECORDS: u64 = 20;
 /// Maximum number of parts into which records are split. A failure that needs them all depends on
 /// the amount of input, and each further split would double the runs.
 const MAX_PARTS: usize = 32;
+/// Rates, in percent, at which the last few records are also tried. A record can seem necessary
+/// only because it shifts the others against a checkpoint or a fault.
+const NEAR_RATES: [u64; 2] = [97, 103];
+const LAST_RECORDS: usize = 4;
 
 /// One topic of the best candidate's input.
 pub(super) struct Topic {
@@ -78,7 +82,15 @@ impl Shrinker<'_> {
                     );
                     let mut next = self.search.best.clone();
                     next.text.set(&format!("{}.keep", topic.key), ranges.write());
-                    if !rest.is_empty() && self.search.accept_first(vec![next]).is_some() {
+                    let mut candidates = vec![next.clone()];
+                    if let Some(rate) = topic.rate.filter(|_| rest.len() <= LAST_RECORDS) {
+                        for percent in NEAR_RATES {
+                            let near = Rate { records: rate.records * percent / 100, ..rate };
+                            next.text.set(&format!("{}.rate", topic.key), near.print());
+                            candidates.push(next.clone());
+                        }
+                    }
+                    if !rest.is_empty() && self.search.accept_first(candidates).is_some() {
                         kept = rest;
                     }
                 }
