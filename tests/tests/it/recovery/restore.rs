@@ -58,7 +58,8 @@ fn state_takes_memory_under_each_mechanism() {
     for mechanism in RecoveryMechanism::ALL {
         let recovery = format!("recovery={}", mechanism.name());
         let bytes = run(CRASH, &[&recovery, "fault=[]"]).resources.peak_memory_bytes;
-        assert!((7_900_000..17_000_000).contains(&bytes), "{bytes} with {recovery}");
+        // At most three copies: the state, its snapshot, and the buffers of the store.
+        assert!((7_900_000..24_100_000).contains(&bytes), "{bytes} with {recovery}");
     }
 }
 
