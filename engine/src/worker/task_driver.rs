@@ -376,8 +376,8 @@ impl Task {
             }
             Role::Sink(sink) => (sink.wait(), sink.inputs.wait(), sink.inputs.has_next()),
         };
-        let thread = (has_work && self.is_runnable(recovery)).then_some(Wait::Thread);
-        [own, barrier, thread, outbox.wait(), uploads.wait()].into_iter().flatten().collect()
+        let work = (has_work && self.is_runnable(recovery)).then_some(Wait::Thread);
+        [own, barrier, work, outbox.wait(), uploads.wait()].into_iter().flatten().collect()
     }
 
     fn may_execute(&self, env: &mut Env) -> bool {

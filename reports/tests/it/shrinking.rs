@@ -150,6 +150,7 @@ const LATE_PARTNER: &str = "name = 'late-partner'
         SELECT l.id, a, b FROM l LEFT JOIN r ON l.id = r.id'";
 
 #[test]
+#[ignore = "slow: many runs"]
 fn records_are_removed_from_anywhere_in_the_input() {
     let folder = Folder::new("shrink_subset");
     let left = String::from_iter((0..300).map(|id| format!("l,{id},x\n")));

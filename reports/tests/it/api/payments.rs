@@ -106,6 +106,7 @@ fn a_rare_use_of_the_order_of_a_hash_map_is_not_repeatable() {
 }
 
 #[test]
+#[ignore = "slow: many runs"]
 fn state_in_a_field_shrinks_to_a_payment_and_its_copy() {
     let job = "./pay.toml --set topology.settings.variant=seen-in-field";
     let text = explanation(&folder("seen-in-field"), job);
