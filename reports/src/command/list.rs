@@ -44,7 +44,7 @@ const EXAMPLES: &[&str] = &[
 #[derive(Clone, Debug, Args)]
 pub struct ListArgs {
     /// Also list the scenarios that test the engine itself
-    #[arg(long, conflicts_with_all = ["bugs", "faults"])]
+    #[arg(long, conflicts_with_all = ["bugs", "faults"], help_heading = heading::OUTPUT)]
     pub all: bool,
     /// List the planted bugs
     #[arg(long, help_heading = "Instead of scenarios")]
