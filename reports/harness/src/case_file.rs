@@ -36,8 +36,12 @@ fn executable_fingerprint() -> io::Result<u64> {
 /// Returns the name of a run's case: `SCENARIO-SEED.case.json`, with planted bugs after the seed.
 pub fn name<'a>(scenario: &str, seed: u64, bugs: impl IntoIterator<Item = &'a String>) -> String {
     let bugs: String = bugs.into_iter().map(|bug| format!("-{bug}")).collect();
-    let is_unsafe = |c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c);
-    format!("{scenario}-{seed}{bugs}").replace(is_unsafe, "-") + SUFFIX
+    safe_name(&format!("{scenario}-{seed}{bugs}")) + SUFFIX
+}
+
+/// Replaces the characters that are unsafe in the name of a file.
+pub fn safe_name(text: &str) -> String {
+    text.replace(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c), "-")
 }
 
 /// Returns the default path of a shrunk case, next to the original.

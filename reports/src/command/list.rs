@@ -17,7 +17,7 @@ use crate::page::{Terminal, labelled};
 use crate::text::facts;
 use crate::{figure, shell};
 
-/// The scenarios that show a job or an incident. The others put the engine itself to the test.
+/// The scenarios that show a job or an incident. The others test the engine itself.
 const EXAMPLES: &[&str] = &[
     "accounts",
     "ad-clicks",

@@ -28,7 +28,7 @@ pub fn by_cell(swept: &SweepResults, measures: &[Measure], has_spread: bool) -> 
     for (cell, point) in swept.points.iter().enumerate() {
         let mut row = swept.grid.labels(cell);
         row.push(runs_with(SweepVerdict::Holds, point));
-        row.extend(measures.iter().map(|measure| median(*measure, point, has_spread)));
+        row.extend(measures.iter().map(|measure| cell_text(*measure, point, has_spread)));
         table.row(row);
     }
     table
@@ -69,7 +69,7 @@ pub fn by_measure(swept: &SweepResults, measures: &[Measure], has_spread: bool) 
         if has_spread && let Some((low, high)) = difference.interval {
             text += &format!(" ({} to {})", signed(low), signed(high));
         }
-        row(measure.label(), &|point| median(measure, point, has_spread), &text);
+        row(measure.label(), &|point| cell_text(measure, point, has_spread), &text);
     }
     table
 }
@@ -84,7 +84,7 @@ fn effective_faults(point: &CellResults) -> String {
     format!("{} of {}", count(effective), count(planned))
 }
 
-fn median(measure: Measure, point: &CellResults, has_spread: bool) -> String {
+fn cell_text(measure: Measure, point: &CellResults, has_spread: bool) -> String {
     let Summary { samples, p5, p95, .. } = point.summary(measure);
     let [p5, centre, p95] =
         [p5, point.centre(measure), p95].map(|value| quantity(value, measure.unit()));

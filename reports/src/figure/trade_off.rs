@@ -90,7 +90,8 @@ pub(super) fn plot(input: &FigureInput<'_>, annotations: &Annotations) -> Plot {
         let (Some((first, _)), Some((last, _))) = (best.first(), best.last()) else { continue };
         // The axis begins half a bar before the first interval.
         let margin = swept.along_first_axis()[0].0 / panel.x.from;
-        let points = [first / margin, last * margin].map(|x| (x, 0.0, panel.y.to)).to_vec();
+        let end = panel.x.to.min(last * margin);
+        let points = [first / margin, end].map(|x| (x, 0.0, panel.y.to)).to_vec();
         let look = SeriesStyle::line(Colour::Sky, Dash::Solid);
         panel.layers.push(Layer::Vertical { x: first / margin, look, label: "best range".into() });
         panel.layers.insert(0, Layer::Band { points, look });

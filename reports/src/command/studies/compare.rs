@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::case_file::safe_name;
 use stormglass_harness::signals::Signals;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_studies::campaign::Next;
@@ -135,11 +136,7 @@ pub(super) fn add_run(run: SweepRun, report: &mut SweepReport<'_>, folder: Optio
 fn save_case(run: &SweepRun, folder: Option<&Path>) -> Result<String, Diagnostic> {
     let path = files::case_path(&run.outcome);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let label = run
-        .row
-        .at
-        .join("-")
-        .replace(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c), "-");
+    let label = safe_name(&run.row.at.join("-"));
     let name = name.replace(".case.json", &format!("-{label}.case.json"));
     let path = folder.map_or_else(|| path.with_file_name(&name), |folder| folder.join(&name));
     files::write_case(&Case::new(&run.scenario, &run.outcome)?, &path)?;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
-use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_harness::case_file::{RUNS_FOLDER, safe_name};
 use stormglass_harness::help::heading;
 use stormglass_harness::output::Unwritable;
 use stormglass_sim::time::Span;
@@ -111,7 +111,7 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
     };
     drawing.check(&sweep.grid)?;
     let name = format!("{}-{}", args.figure.as_deref().unwrap_or("plot"), given.name);
-    let folder = args.out.clone().unwrap_or(Path::new(RUNS_FOLDER).join(&name));
+    let folder = args.out.clone().unwrap_or(Path::new(RUNS_FOLDER).join(safe_name(&name)));
     if args.out.is_some() {
         crate::command::create_output_folder(&folder)?;
     }

@@ -6,7 +6,7 @@ use stormglass_verdict::finding::{Finding, Invariant, Violation};
 use crate::outcome::{RunOutcome, Verdict};
 use crate::run::setup::{RecordOptions, Setup};
 
-/// A single coin that the engine and the oracle each toss goes unnoticed once in 256 times.
+/// With this number of runs, a single random choice of two goes unnoticed once in 256 times.
 const REPETITIONS: usize = 5;
 
 /// Whether the job can have Rust code of a user. Child processes and hosts have their own checks.
