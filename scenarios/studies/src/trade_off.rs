@@ -245,13 +245,15 @@ fn extrapolate(calm: &RunOutcome, period: f64, failed: &RunOutcome, mtbf: Span) 
     };
     let pairs = calm.time.components.iter().zip(&failed.time.components);
     let accounts = pairs.map(|(calm, failed)| {
+        // The mean of the tasks, since the sum of their times between failures can overflow.
+        let mean = |sum: Span| sum.scale(1, calm.by_task.len() as u64);
         let steady = |usage: TimeUse, measured: f64| {
-            calm.all[usage].scale(mtbf.as_nanos(), span(measured).as_nanos().max(1))
+            mean(calm.all[usage]).scale(mtbf.as_nanos(), span(measured).as_nanos().max(1))
         };
-        let (mut time, mut rest) = (TaskTime::default(), mtbf * calm.by_task.len() as u64);
+        let (mut time, mut rest) = (TaskTime::default(), mtbf);
         for (usage, spent) in [
-            (TimeUse::Down, failed.all[TimeUse::Down]),
-            (TimeUse::RepeatedWork, failed.all[TimeUse::RepeatedWork]),
+            (TimeUse::Down, mean(failed.all[TimeUse::Down])),
+            (TimeUse::RepeatedWork, mean(failed.all[TimeUse::RepeatedWork])),
             (TimeUse::Snapshots, steady(TimeUse::Snapshots, periods)),
             (TimeUse::NewWork, steady(TimeUse::NewWork, input)),
             (TimeUse::Waiting, steady(TimeUse::Waiting, input)),
