@@ -739,10 +739,6 @@ impl Metrics {
         self.checkpoints.aborted.contains_key(&AbortReason::Expired)
     }
 
-    pub(crate) fn completed_checkpoints(&self) -> u64 {
-        self.checkpoints.completed
-    }
-
     pub(crate) fn checkpoint_facts(&self) -> CheckpointFacts {
         let duration = self.checkpoint_time.quantiles();
         CheckpointFacts { duration, open: self.open.len() as u64, ..self.checkpoints.clone() }
@@ -864,6 +860,5 @@ const fn root_of(observation: &Observation) -> Option<Root> {
 
 /// Returns a rate in thousandths per second.
 pub(crate) fn milli_per_second(count: u64, time: Span) -> u64 {
-    let rate = u128::from(count) * 1_000_000_000_000 / u128::from(time.as_nanos().max(1));
-    u64::try_from(rate).unwrap_or(u64::MAX)
+    Span::secs(1_000).scale(count, time.as_nanos().max(1)).as_nanos()
 }

@@ -201,34 +201,25 @@ impl Run {
         for (run, at) in runs.zip(&start_times[1..]) {
             submitted.add(&mut first.cluster, *at, run);
         }
-        let next_sample = Instant::ZERO + SAMPLE_INTERVAL;
         let has_ended = chain_len == 1 && first.cluster.setup.cannot_start();
-        Run {
-            first,
-            submitted,
-            limits,
-            forks,
-            next_sample,
-            skip_retry: None,
-            has_ended,
-            baseline_at: None,
-            branch: None,
-            origin: None,
-        }
+        Run { submitted, forks, has_ended, ..Run::of_job(first, limits) }
     }
 
     /// Continues a topology without its further faults. The world's other jobs get no driver.
     fn resume(mut first: TopologyRun) -> Run {
-        let now = first.cluster.world.now();
-        first.faults.cancel_from(now);
+        first.faults.cancel_from(first.cluster.world.now());
         let mut limits = Limits::new(&first.cluster.setup);
         limits.skipped = first.quiet.facts.skipped;
+        Run::of_job(first, limits)
+    }
+
+    fn of_job(first: TopologyRun, limits: Limits) -> Run {
         Run {
-            limits,
+            next_sample: first.cluster.world.now() + SAMPLE_INTERVAL,
             first,
+            limits,
             submitted: SubmittedRuns::default(),
             forks: Vec::new(),
-            next_sample: now + SAMPLE_INTERVAL,
             skip_retry: None,
             has_ended: false,
             baseline_at: None,
@@ -324,10 +315,10 @@ impl Run {
         let until = fork.map_or(until, |fork| fork.at);
         match self.first.cluster.world.run_until(until.min(due)) {
             Ended::Yielded | Ended::Stopped(_) => {
-                self.first.drain_storage_events();
-                self.submitted.drain_storage_events(&mut self.first.cluster);
-                let has_fired = self.first.inject_fired();
-                if self.submitted.inject_fired(&mut self.first.cluster) || has_fired {
+                self.for_each_job(&mut TopologyRun::drain_storage_events);
+                let mut has_fired = false;
+                self.for_each_job(&mut |run| has_fired |= run.inject_fired());
+                if has_fired {
                     self.submitted.share_faults(&mut self.first);
                 } else if !self.observer().checkers.has_fatal_error() {
                     return;
@@ -361,8 +352,7 @@ impl Run {
         if let Some(branch) = self.branch.take_if(|_| !baseline::can_wait(&self.first)) {
             self.take_baseline_from(Arc::unwrap_or_clone(branch));
         }
-        self.first.faults.inject_due(&mut self.first.cluster);
-        self.submitted.inject_due(&mut self.first.cluster);
+        self.for_each_job(&mut |run| run.faults.inject_due(&mut run.cluster));
         self.submitted.share_faults(&mut self.first);
         let is_sample = now >= self.next_sample;
         let is_retry = self.skip_retry.take().is_some();
@@ -502,8 +492,7 @@ impl Run {
             {
                 return again;
             }
-            let (at, events) = (self.now(), Vec::new());
-            judged = Err(Box::new(Violation { subject: Subject::Cluster, finding, at, events }));
+            judged = Err(Box::new(self.violation(Subject::Cluster, finding)));
         }
         let mut outcome = judged.unwrap_or_else(|panic| self.cut_short(Some(*panic)));
         if self.first.cluster.setup.next_hand_over().is_some() {
@@ -547,8 +536,7 @@ impl Run {
             let message = UserText::from_panic(&*payload);
             let seed = self.first.cluster.setup.plan.seed;
             let finding = Finding::CheckPanicked { check, message, seed };
-            let (at, events) = (self.now(), Vec::new());
-            Box::new(Violation { subject: Subject::Cluster, finding, at, events })
+            Box::new(self.violation(Subject::Cluster, finding))
         })
     }
 
@@ -588,7 +576,10 @@ impl Run {
                 (subject, Finding::AssertionFailed { process, message, event, seed })
             }
         };
-        let subject = subject.unwrap_or(Subject::Cluster);
+        self.violation(subject.unwrap_or(Subject::Cluster), finding)
+    }
+
+    fn violation(&self, subject: Subject, finding: Finding) -> Violation {
         Violation { subject, finding, at: self.now(), events: Vec::new() }
     }
 

@@ -8,6 +8,8 @@ use stormglass_api::log::InitialBacklog;
 use stormglass_api::topology::Topology;
 use stormglass_sim::time::{Instant, Span};
 
+use crate::outcome::account::share_ppm;
+
 /// Number of equal periods into which the duration of the input is divided.
 const PERIODS: usize = 8;
 /// Number of consecutive periods at the end in which the age must have grown.
@@ -56,9 +58,8 @@ impl QueueAges {
         if rises < MIN_RISES || last.age < first.age + MIN_GROWTH + jitter {
             return None;
         }
-        let grown = u128::from(last.age.as_nanos() - first.age.as_nanos());
-        let grown_ppm = grown * 1_000_000 / u128::from(last.at.since(first.at).as_nanos());
-        let passed_ppm = 1_000_000_u128.saturating_sub(grown_ppm) as u64;
+        let grown_ppm = share_ppm(last.age - first.age, last.at.since(first.at));
+        let passed_ppm = 1_000_000_u64.saturating_sub(grown_ppm);
         Some(BacklogGrowth { passed_ppm, age: last.age })
     }
 }

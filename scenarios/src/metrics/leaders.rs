@@ -25,7 +25,6 @@ pub(crate) struct LeaderMetrics {
     uncommitted: Option<(Index, Instant)>,
     leaderless: Histogram,
     operations: u64,
-    answered: u64,
     /// Start time of each unanswered operation.
     pending: SortedMap<OperationId, Instant>,
     response_time: Histogram,
@@ -46,7 +45,6 @@ impl LeaderMetrics {
             }
             Observation::Responded { operation, .. } => {
                 if let Some(since) = self.pending.remove(&operation) {
-                    self.answered += 1;
                     self.response_time.add(at.time.since(since).as_nanos());
                 }
             }
@@ -120,7 +118,7 @@ impl LeaderMetrics {
             changes: leadership.changes,
             leaderless: self.leaderless.quantiles(),
             operations: self.operations,
-            answered: self.answered,
+            answered: self.response_time.quantiles().count,
             response: self.response_time.quantiles(),
         }
     }

@@ -48,34 +48,8 @@ enum Bound {
 /// An event that waits for its comparison with the baseline.
 #[derive(Clone, Copy, Debug)]
 enum Deferred {
-    Execution {
-        now: Instant,
-        component: ComponentId,
-        arrival: Instant,
-    },
-    Output {
-        now: Instant,
-        sink: ComponentId,
-        is_transaction: bool,
-        arrival: Option<Instant>,
-    },
-    /// The time of the last failure, for the following events.
-    Failure(Option<Instant>),
-}
-
-#[derive(Clone, Debug, Default)]
-struct DeferredEvents {
-    events: Vec<Deferred>,
-    last_failure: Option<Instant>,
-}
-
-impl DeferredEvents {
-    fn push(&mut self, event: Deferred, last_failure: Option<Instant>) {
-        if std::mem::replace(&mut self.last_failure, last_failure) != last_failure {
-            self.events.push(Deferred::Failure(last_failure));
-        }
-        self.events.push(event);
-    }
+    Execution { now: Instant, component: ComponentId, arrival: Instant },
+    Output { now: Instant, sink: ComponentId, is_transaction: bool, arrival: Option<Instant> },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -170,7 +144,8 @@ pub(crate) struct Timeliness {
     /// The baseline to compare with; `None` while a baseline is being recorded.
     baseline: Option<Arc<Baseline>>,
     recorded: Baseline,
-    deferred: Option<DeferredEvents>,
+    /// Events that wait for the baseline, each with the time of the last failure before it.
+    deferred: Option<Vec<(Deferred, Option<Instant>)>>,
     /// Time that one bucket of an envelope covers.
     bucket_width: Span,
     /// Maximum wait of a record for the checkpoint that covers it.
@@ -264,15 +239,13 @@ impl Timeliness {
     /// Starts to compare a run that has been its own baseline so far, or until it deferred.
     pub(crate) fn compare_with(&mut self, baseline: Baseline) {
         let deferred = self.deferred.take().unwrap_or_default();
-        self.compare_events(baseline, &deferred.events);
+        self.compare_events(baseline, &deferred);
     }
 
-    fn compare_events(&mut self, baseline: Baseline, events: &[Deferred]) {
+    fn compare_events(&mut self, baseline: Baseline, events: &[(Deferred, Option<Instant>)]) {
         self.baseline = Some(Arc::new(baseline));
-        let mut last_failure = None;
-        for event in events {
-            match *event {
-                Deferred::Failure(at) => last_failure = at,
+        for &(event, last_failure) in events {
+            match event {
                 Deferred::Execution { now, component, arrival } => {
                     self.on_executed(now, component, arrival, last_failure);
                 }
@@ -285,11 +258,11 @@ impl Timeliness {
 
     /// Keeps the events from now on, until there is a baseline.
     pub(crate) fn defer(&mut self) {
-        self.deferred = Some(DeferredEvents::default());
+        self.deferred = Some(Vec::new());
     }
 
     pub(crate) fn has_deferred_too_much(&self) -> bool {
-        self.deferred.as_ref().is_some_and(|deferred| deferred.events.len() >= MAX_DEFERRED)
+        self.deferred.as_ref().is_some_and(|deferred| deferred.len() >= MAX_DEFERRED)
     }
 
     /// Returns the time for which a baseline must outlast a short recovery to determine it.
@@ -313,7 +286,7 @@ impl Timeliness {
         let bounds = [Bound::Strict, Bound::Lenient].map(|bound| {
             let mut compared = self.clone();
             let baseline = Baseline { open_from: Some((open, bound)), ..recorded.clone() };
-            compared.compare_events(baseline, &deferred.events);
+            compared.compare_events(baseline, &deferred);
             compared
         });
         self.deferred = Some(deferred);
@@ -349,7 +322,7 @@ impl Timeliness {
     ) {
         if let Some(deferred) = &mut self.deferred {
             if now.since(arrival) > RESOLUTION {
-                deferred.push(Deferred::Execution { now, component, arrival }, last_failure);
+                deferred.push((Deferred::Execution { now, component, arrival }, last_failure));
             }
             return;
         }
@@ -408,7 +381,7 @@ impl Timeliness {
     ) {
         if let Some(deferred) = &mut self.deferred {
             let output = Deferred::Output { now, sink, is_transaction, arrival };
-            return deferred.push(output, last_failure);
+            return deferred.push((output, last_failure));
         }
         let (sink, wait) = (usize::from(sink.0), self.allowed_wait(is_transaction));
         let bucket = arrival.map_or(0, |arrival| self.bucket(arrival));

@@ -34,9 +34,7 @@ impl DecisionDeduplicator {
         match *observation {
             Observation::Applied { index, .. } => {
                 self.coordinators.insert(node, (index, 0));
-                if index > self.newest.0 {
-                    self.newest = (index, 0);
-                }
+                self.newest = self.newest.max((index, 0));
                 false
             }
             Observation::Granted { .. }
@@ -57,11 +55,8 @@ impl DecisionDeduplicator {
     fn was_reported(&mut self, node: NodeId) -> bool {
         let Some((index, reported)) = self.coordinators.get_mut(&node) else { return false };
         *reported += 1;
-        let (newest, known) = &mut self.newest;
-        if *index == *newest && *reported > *known {
-            *known = *reported;
-            return false;
-        }
-        true
+        let known = self.newest;
+        self.newest = known.max((*index, *reported));
+        self.newest == known
     }
 }

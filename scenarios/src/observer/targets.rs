@@ -35,17 +35,7 @@ impl TargetResolver<'_> {
             Role::Coordinator if leadership.candidate() == Some(node) => ProtocolRole::Candidate,
             Role::Coordinator if leadership.leader == Some(node) => ProtocolRole::Leader,
             Role::Coordinator => ProtocolRole::Follower,
-            Role::Worker => ProtocolRole::Worker,
-            Role::Supervisor => ProtocolRole::Supervisor,
-            Role::Broker => ProtocolRole::Broker,
-            Role::Store => ProtocolRole::Store,
-            Role::Receiver => ProtocolRole::Receiver,
-            Role::Client => ProtocolRole::Client,
-            Role::Operator => ProtocolRole::Operator,
-            Role::QueryClient => ProtocolRole::QueryClient,
-            Role::Table => ProtocolRole::Table,
-            Role::Writer => ProtocolRole::Writer,
-            Role::Service => ProtocolRole::Service,
+            role => *ProtocolRole::ALL.iter().find(|other| other.name() == role.name())?,
         })
     }
 
@@ -166,8 +156,7 @@ impl TargetResolver<'_> {
 
     /// Returns the `number`-th coordinator after the leader, wrapping around.
     fn follower(&self, number: u32) -> Option<NodeId> {
-        let node = |number| self.layout.node(Role::Coordinator, number);
-        let nodes: Vec<NodeId> = (1..).map_while(node).collect();
+        let nodes = self.layout.nodes(Role::Coordinator);
         let leader = self.protocols.leadership.leader;
         let leader = leader.and_then(|leader| nodes.iter().position(|node| *node == leader));
         let index = match leader {

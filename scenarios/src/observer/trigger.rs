@@ -16,10 +16,8 @@ const MAX_GROUPS: usize = 8;
 
 #[derive(Clone, Debug)]
 pub(crate) struct ConditionalTrigger {
-    /// Events that must occur, in order.
+    /// Events that must still occur, the next one last.
     stages: Vec<TriggerStage>,
-    /// Index of the stage that is being waited for.
-    current: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -56,15 +54,13 @@ impl ConditionalTrigger {
         awaited: &PlannedEventTrigger,
         targets: &TargetResolver<'_>,
     ) -> ConditionalTrigger {
-        let mut stages: Vec<TriggerStage> =
-            awaited.chain().map(|on| TriggerStage::new(on, targets)).collect();
-        stages.reverse();
-        ConditionalTrigger { stages, current: 0 }
+        let stages = awaited.chain().map(|on| TriggerStage::new(on, targets)).collect();
+        ConditionalTrigger { stages }
     }
 
     /// Returns the event kind that the current stage waits for; `None` if it waits for a phase.
     pub(crate) fn kind(&self) -> Option<EventKind> {
-        match self.stages[self.current].awaited.event {
+        match self.stages.last()?.awaited.event {
             TriggerEvent::Observed(kind) => Some(kind),
             TriggerEvent::Entered(_) => None,
         }
@@ -75,7 +71,7 @@ impl ConditionalTrigger {
         // Executions, input and output never change a phase.
         let keeps_phases =
             input.kind.is_some_and(|kind| kind == EventKind::Executed || kind.role().is_none());
-        let stage = &mut self.stages[self.current];
+        let stage = self.stages.last_mut()?;
         if stage.awaited.is_phase() && keeps_phases {
             return None;
         }
@@ -83,12 +79,11 @@ impl ConditionalTrigger {
         if !stage.on_observation(input) {
             return None;
         }
-        self.current += 1;
-        if let Some(next) = self.stages.get_mut(self.current) {
+        let last = self.stages.pop()?.awaited;
+        if let Some(next) = self.stages.last_mut() {
             next.activate(input);
             return None;
         }
-        let last = &self.stages[self.current - 1].awaited;
         Some(match last.event {
             TriggerEvent::Observed(_) => input.context(),
             TriggerEvent::Entered(_) => {

@@ -112,6 +112,5 @@ pub enum Identity {
 }
 
 pub(crate) fn share_ppm(part: Span, whole: Span) -> u64 {
-    let share = u128::from(part.as_nanos()) * 1_000_000 / u128::from(whole.as_nanos().max(1));
-    u64::try_from(share).unwrap_or(u64::MAX)
+    part.scale(1_000_000, whole.as_nanos().max(1)).as_nanos()
 }

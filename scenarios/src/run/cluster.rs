@@ -6,6 +6,7 @@ use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_cluster::cluster::deployments::InheritedMetadata;
 use stormglass_cluster::model::file_names::{InlinePath, path_of};
 use stormglass_cluster::model::files::FileRef;
+use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::node::Node;
 use stormglass_engine::worker::Worker;
@@ -80,41 +81,41 @@ impl SimulatedCluster {
         fault_owners: Vec<String>,
     ) -> Self {
         let own_faults = setup.plan.faults.len() - fault_owners.len();
-        let Setup { scenario, plan, bugs, record, .. } = &setup;
-        let observer = new_observer(&setup, &layout, role, own_faults);
-        let mut world = World::new(plan.seed, network_spec(scenario), observer);
-        if role == JobRole::First {
-            boot::add_machines(&layout, scenario, plan.seed, &mut world);
-            deploy(&setup, &layout, InheritedMetadata::default(), &mut world);
-        }
-        if record.causes {
-            world.record_causality();
-        }
-        bugs.iter().for_each(|bug| world.enable_bug(*bug));
-        if record.disabled_bugs {
-            world.watch_bugs();
-        }
         let setup = Arc::new(setup);
-        SimulatedCluster {
-            setup,
+        let Setup { scenario, plan, bugs, record, .. } = &*setup;
+        let observer = new_observer(&setup, &layout, role, own_faults);
+        let mut cluster = SimulatedCluster {
+            setup: Arc::clone(&setup),
             own_faults,
             fault_owners,
             unshared_faults: Vec::new(),
             topic_logs: Vec::new(),
             role,
             layout,
-            world,
+            world: World::new(plan.seed, network_spec(scenario), observer),
             recorded_turnover: None,
+        };
+        if role == JobRole::First {
+            boot::add_machines(&cluster.layout, scenario, plan.seed, &mut cluster.world);
+            cluster.deploy(InheritedMetadata::default());
         }
+        if record.causes {
+            cluster.world.record_causality();
+        }
+        bugs.iter().for_each(|bug| cluster.world.enable_bug(*bug));
+        if record.disabled_bugs {
+            cluster.world.watch_bugs();
+        }
+        cluster
     }
 
-    /// Starts all processes of a job that is not the first.
-    pub(super) fn boot(&mut self) {
-        self.deploy(InheritedMetadata::default());
-    }
-
+    /// Starts the processes of the current deployment.
     pub(super) fn deploy(&mut self, inherited: InheritedMetadata) {
-        deploy(&self.setup, &self.layout, inherited, &mut self.world);
+        let SimulatedCluster { setup, layout, world, .. } = self;
+        let Setup { scenario, topology, plan, savepoint, .. } = &**setup;
+        let origin = savepoint.as_ref().map(|savepoint| savepoint.origin(scenario, topology));
+        let deployment = DeploymentSetup { origin, deployments: setup.deployments(), inherited };
+        boot::boot(layout, scenario, topology, &own_input(setup, layout), plan, deployment, world);
     }
 
     /// Watches the next deployment from now on.
@@ -209,13 +210,26 @@ impl SimulatedCluster {
         self.workers().filter(move |(_, worker)| worker.generation() == newest)
     }
 
+    /// Returns the coordinator of a node, if it is up.
+    fn coordinator(&self, node: NodeId) -> Option<&Coordinator> {
+        match self.world.process(node)? {
+            Node::Coordinator(coordinator) => Some(&**coordinator),
+            _ => None,
+        }
+    }
+
+    pub(super) fn coordinators(&self) -> impl Iterator<Item = (NodeId, &Coordinator)> {
+        let nodes = self.layout.iter_nodes(Role::Coordinator);
+        nodes.filter_map(|node| Some((node, self.coordinator(node)?)))
+    }
+
+    pub(super) fn leader(&self) -> Option<&Coordinator> {
+        self.coordinator(self.world.watcher().protocols.leadership.leader?)
+    }
+
     /// Returns the metadata of each coordinator that is up.
     pub(super) fn metadata(&self) -> impl Iterator<Item = &Metadata> {
-        let coordinators = self.layout.iter_nodes(Role::Coordinator);
-        coordinators.filter_map(|node| match self.world.process(node)? {
-            Node::Coordinator(coordinator) => Some(coordinator.metadata()),
-            _ => None,
-        })
+        self.coordinators().map(|(_, coordinator)| coordinator.metadata())
     }
 
     pub(super) fn newest_metadata(&self) -> Option<&Metadata> {
@@ -297,18 +311,6 @@ fn new_observer(
         observer.checkers.audit.auditor.count_hard_inputs();
     }
     observer
-}
-
-fn deploy(
-    setup: &Setup,
-    layout: &ClusterLayout,
-    inherited: InheritedMetadata,
-    world: &mut World<Node, RunObserver>,
-) {
-    let Setup { scenario, topology, plan, savepoint, .. } = setup;
-    let origin = savepoint.as_ref().map(|savepoint| savepoint.origin(scenario, topology));
-    let deployment = DeploymentSetup { origin, deployments: setup.deployments(), inherited };
-    boot::boot(layout, scenario, topology, &own_input(setup, layout), plan, deployment, world);
 }
 
 /// Returns the input that the job's own processes hold, without a topic on another job's brokers.

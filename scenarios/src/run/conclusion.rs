@@ -219,7 +219,6 @@ pub(super) fn outcome(
     }
     sink_rows::add_skipped_row_checks(cluster, &mut outcome);
     outcome.add_threshold_checks(&scenario.thresholds);
-    outcome.checks.cold_sort_by_key(|result| result.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
     sink_rows::add_files(cluster, progress, &mut outcome);
     account_for_inputs(scenario, &mut outcome);
@@ -228,6 +227,7 @@ pub(super) fn outcome(
     }
     programs::judge(cluster, &mut outcome);
     hosted::judge(cluster, &mut outcome);
+    outcome.checks.cold_sort_by_key(|result| result.check);
     hand_over::carry_caveats(&cluster.setup, &mut outcome);
     hand_over::report_damage(cluster, &mut outcome);
     if cluster.setup.next_hand_over().is_none() || outcome.has_failed_for_good() {

@@ -331,8 +331,7 @@ fn file_prefix(cluster: &SimulatedCluster, node: NodeId) -> FileName {
         Some((Role::Receiver, _)) => "receiver/",
         Some((Role::Table, _)) => "table/",
         Some((Role::Worker | Role::Supervisor, _)) => "state/",
-        Some((Role::Service, _)) => "",
-        Some((Role::Client | Role::Operator | Role::QueryClient | Role::Writer, _)) | None => "",
+        _ => "",
     };
     FileName::from(cluster.layout.directory_of(node) + files)
 }

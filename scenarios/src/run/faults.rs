@@ -140,12 +140,10 @@ impl FaultInjector {
         state.in_flight = observer.checkers.recovery.in_flight();
         state.phases = Some(observer.phases(now));
         state.target_role = target.and_then(|node| observer.targets().protocol_role(node));
-        let Some(node) = target else {
-            let target = planned.target.to_string();
-            state.resolved = Some(Resolved { at: now, target, observation });
-            return;
-        };
-        state.resolved = Some(Resolved { at: now, target: cluster.layout.name(node), observation });
+        let name =
+            target.map_or_else(|| planned.target.to_string(), |node| cluster.layout.name(node));
+        state.resolved = Some(Resolved { at: now, target: name, observation });
+        let Some(node) = target else { return };
         let offsets = cluster.world.watcher().metrics.max_offsets.clone();
         let action = planned.action.clone();
         cluster.world.watcher_mut().checkers.on_fault(&action);
@@ -211,7 +209,6 @@ impl FaultInjector {
                 {
                     begins_shutdown(action, &fault).map(|machine| NodeId { machine, port: 0 })
                 }
-                Fault::Crash { node } => Some(node),
                 Fault::CrashMachine { machine } => Some(NodeId { machine, port: 0 }),
                 _ => None,
             };

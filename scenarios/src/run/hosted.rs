@@ -5,7 +5,6 @@ use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::cluster::ClusterHost;
 use stormglass_flink_host::diagnosis::{self, Diagnosis, Mistake};
 use stormglass_format::budget::Name;
-use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
@@ -35,7 +34,6 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
         return;
     }
     outcome.checks.push(CheckFacts::new(CheckKind::SameRows, result));
-    outcome.checks.cold_sort_by_key(|result| result.check);
     if outcome.verdict == Verdict::Holds && host.has_read_all() && !host.session.has_rows() {
         let sink = cluster.setup.topology.sinks().next().map_or("", |sink| &sink.name);
         let why = Why::NoRows { records: outcome.input.records, sink: Name(sink.into()) };

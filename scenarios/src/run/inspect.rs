@@ -159,8 +159,7 @@ impl Inspector {
             let voters = membership.voters.len() as u16;
             (node, MembershipSize { voters, joint: membership.is_joint() })
         };
-        let mut workers = Vec::with_capacity(cluster.layout.worker_machines().len());
-        workers.extend(cluster.current_workers());
+        let workers = Vec::from_iter(cluster.current_workers());
         let snapshot = ClusterSnapshot {
             now,
             last_disturbed: &self.disturbed,
@@ -413,10 +412,7 @@ fn leaked_memory(cluster: &SimulatedCluster) -> Option<LeakedMemory> {
 }
 
 fn placement(cluster: &SimulatedCluster) -> Option<Placement> {
-    let replicas = cluster.layout.iter_nodes(Role::Coordinator).filter_map(|node| {
-        let Node::Coordinator(coordinator) = cluster.world.process(node)? else { return None };
-        Some((node, coordinator.metadata()))
-    });
+    let replicas = cluster.coordinators().map(|(node, coordinator)| (node, coordinator.metadata()));
     let (coordinator, metadata) =
         replicas.max_by_key(|(_, metadata)| (metadata.generation(), metadata.goal().version))?;
     let assignment = metadata.assignment()?.clone();
@@ -435,8 +431,7 @@ fn non_member_worker(cluster: &SimulatedCluster) -> Option<(Generation, NodeId)>
         .assignment()
         .filter(|assignment| assignment.goal_version == metadata.goal().version)?;
     // Supervisors are in the order of their machines.
-    let mut members = Vec::with_capacity(cluster.layout.worker_machines().len());
-    members.extend(metadata.supervisors().map(|supervisor| supervisor.machine));
+    let members = Vec::from_iter(metadata.supervisors().map(|supervisor| supervisor.machine));
     let is_member = |node: &NodeId| members.binary_search(&node.machine).is_ok();
     let workers = current.workers.iter().map(|(worker, _)| *worker);
     Some((current.generation, workers.into_iter().find(|node| !is_member(node))?))
@@ -460,12 +455,7 @@ fn quorum_since(cluster: &SimulatedCluster, calm_since: &dyn Fn(&NodeId) -> Inst
 
 /// Returns the membership of each coordinator that has read its log.
 fn memberships(cluster: &SimulatedCluster) -> impl Iterator<Item = (NodeId, &Membership)> {
-    cluster.layout.iter_nodes(Role::Coordinator).filter_map(|node| {
-        match cluster.world.process(node)? {
-            Node::Coordinator(coordinator) => Some((node, coordinator.membership()?)),
-            _ => None,
-        }
-    })
+    cluster.coordinators().filter_map(|(node, coordinator)| Some((node, coordinator.membership()?)))
 }
 
 fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<ReplicaStatus> {
@@ -570,7 +560,7 @@ pub(super) fn inspect_leaks(cluster: &mut SimulatedCluster) {
         cluster.workers().find_map(|(node, worker)| Some((node, worker.leaked_keys().next()?)));
     let Some((node, (task, key))) = leak else { return };
     let key = Name(Vec::from_iter(key.iter().map(ToString::to_string)).join(", "));
-    let name = Name(cluster.setup.topology.component_of(task).name.to_string());
+    let name = warnings::component_name(cluster.setup.topology.component_of(task));
     let finding = ClusterFinding::StateLeaked { task, key }.for_process(node);
     cluster.world.watcher_mut().checkers.report(Subject::Component(name), finding);
 }

@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_engine::coordinator::metadata::Metadata;
-use stormglass_engine::node::Node;
-use stormglass_format::scenario::{Role, Target};
+use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
@@ -16,7 +15,6 @@ use super::cluster::SimulatedCluster;
 use super::savepoint::hand_over;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
-use crate::observer::targets::TriggerContext;
 use crate::outcome::{Cause, RunOutcome, Verdict, Why};
 
 /// Roles whose machines belong to one deployment.
@@ -83,10 +81,7 @@ impl TopologyRun {
 
     /// Returns the metadata of the leader, once it knows that the job has ended.
     fn final_metadata(&self) -> Option<&Metadata> {
-        let world = &self.cluster.world;
-        let leader = world.watcher().resolve(&Target::Leader, TriggerContext::default())?;
-        let Node::Coordinator(coordinator) = world.process(leader)? else { return None };
-        Some(coordinator.metadata()).filter(|metadata| metadata.is_stopped())
+        Some(self.cluster.leader()?.metadata()).filter(|metadata| metadata.is_stopped())
     }
 
     /// Ends a deployment with its outcome, and starts the next one. If that cannot start, the run

@@ -71,8 +71,7 @@ impl Limits {
     /// Updates the memory estimate and the world's work limit.
     pub(super) fn sample(&mut self, cluster: &mut SimulatedCluster, now: Instant) {
         let (observer, charged) = (cluster.world.watcher(), cluster.world.work().bytes);
-        let commits =
-            observer.metrics.completed_checkpoints() + observer.metrics.committed_offsets();
+        let commits = observer.metrics.checkpoints.completed + observer.metrics.committed_offsets();
         let epoch = (commits, observer.protocols.generations.generation);
         if epoch != self.epoch {
             (self.epoch, self.released) = (epoch, charged);

@@ -259,7 +259,7 @@ impl TopologyRun {
         let workers = self.cluster.layout.machines_of(Role::Worker);
         let done = |run: &Run| {
             let metrics = &run.observer().metrics;
-            (metrics.work_done() + store_bytes(&run.first.cluster), metrics.completed_checkpoints())
+            (metrics.work_done() + store_bytes(&run.first.cluster), metrics.checkpoints.completed)
         };
         let is_lossy = self.cluster.setup.scenario.network.loss.0 > 0;
         let mut idle = Span::ZERO;

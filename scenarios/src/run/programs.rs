@@ -13,13 +13,13 @@ use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::{Guarantee, Operation, RowDamage};
 use stormglass_multilang::{DamageCause, SecondRun};
-use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 
 use super::cluster::SimulatedCluster;
 use super::setup::Setup;
+use super::warnings::component_name;
 use crate::outcome::rows::{RowRecording, SinkRows};
 use crate::outcome::{Cause, RunOutcome, Verdict, Why};
 
@@ -95,10 +95,6 @@ impl Damage {
     }
 }
 
-fn name(component: &Component) -> Name {
-    Name(component.name.to_string())
-}
-
 fn is_rebalance(operation: &Operation) -> bool {
     matches!(operation, Operation::Rebalance { .. })
 }
@@ -143,9 +139,10 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     for component in setup.topology.externals() {
         let defects = outcome.children.defects(component);
         let notes = defects.into_iter().chain(outcome.children.unacked(component));
-        outcome.warnings.extend(
-            notes.map(|note| Warning::Program { component: name(component), note: UserText(note) }),
-        );
+        outcome.warnings.extend(notes.map(|note| Warning::Program {
+            component: component_name(component),
+            note: UserText(note),
+        }));
     }
     let is_disturbed = setup.has_faults()
         || setup.plan.operations.iter().any(|spec| is_rebalance(&spec.operation));
@@ -164,7 +161,6 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     if let Err(verdict) = result {
         outcome.verdict = verdict;
     }
-    outcome.checks.cold_sort_by_key(|result| result.check);
 }
 
 fn is_stuck(outcome: &RunOutcome) -> bool {
@@ -192,7 +188,12 @@ fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
 }
 
 fn violation(culprit: &Component, finding: Finding, at: Instant) -> Violation {
-    Violation { subject: Subject::Component(name(culprit)), finding, at, events: Vec::new() }
+    Violation {
+        subject: Subject::Component(component_name(culprit)),
+        finding,
+        at,
+        events: Vec::new(),
+    }
 }
 
 /// Judges a run with faults or rebalances by the same job without them.
@@ -223,7 +224,7 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
     for spout in topology.spouts().filter(|spout| spout.is_external) {
         let (tuples, last_taken) = fault_free.children.taken(spout);
         if first_fault.is_some_and(|fault| last_taken < fault) {
-            outcome.warnings.push(Warning::SpoutRanDry { spout: name(spout), tuples });
+            outcome.warnings.push(Warning::SpoutRanDry { spout: component_name(spout), tuples });
         }
     }
     if !is_complete {
@@ -258,7 +259,7 @@ fn compare_rows(
         let is_tolerated = !damage.exceeds(tolerated);
         let Damage { lost, changed, repeated, example: [missing, extra], .. } = damage;
         if is_tolerated {
-            let sink = name(sink);
+            let sink = component_name(sink);
             outcome.warnings.push(Warning::RowsTolerated { sink, lost, changed, repeated, cause });
             continue;
         }
@@ -274,11 +275,11 @@ fn compare_rows(
             let is_declared = scenario.topology.components.contains_key(&*sink.name);
             let owner = if is_declared { sink } else { emitter };
             let key = Name(format!("topology.components.{}.key", owner.name));
-            let why = Why::TimingDecides { sink: name(sink), key };
+            let why = Why::TimingDecides { sink: component_name(sink), key };
             outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
             continue;
         }
-        let sink = name(sink);
+        let sink = component_name(sink);
         let finding = Finding::RowsDamaged { sink, lost, changed, repeated, missing, extra, cause };
         violations.push(violation(culprit.unwrap_or(emitter), finding, outcome.ended));
     }

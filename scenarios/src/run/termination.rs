@@ -86,7 +86,7 @@ impl Progress {
             let commits = if acking {
                 observer.metrics.progress(acking) + observer.children.progress()
             } else {
-                observer.metrics.completed_checkpoints()
+                observer.metrics.checkpoints.completed
             };
             let is_awaited = !acking || observer.checkers.recovery.in_flight() > 0;
             // A job that works off its backlog can be set to take no checkpoints.

@@ -39,7 +39,7 @@ const STALL_ADVANCES: u64 = 20;
 /// Maximum number of records per file that are searched for the causes of defects of Flink.
 const SEARCHED_RECORDS: usize = 1_000;
 
-fn component_name(component: &Component) -> Name {
+pub(super) fn component_name(component: &Component) -> Name {
     Name(component.name.to_string())
 }
 

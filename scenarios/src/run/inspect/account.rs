@@ -2,7 +2,6 @@
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_cluster::probes::Site;
-use stormglass_engine::node::Node;
 use stormglass_format::scenario::{Phase, RecoveryMechanism};
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
@@ -118,10 +117,8 @@ fn sample_tasks(cluster: &SimulatedCluster, phase: Phase) -> Vec<TaskSample> {
 
 /// Compares the counts with the open checkpoints of the leader, if it runs the job.
 fn checkpoints_add_up(cluster: &SimulatedCluster) -> bool {
-    let observer = cluster.world.watcher();
-    let leader = observer.protocols.leadership.leader.and_then(|node| cluster.world.process(node));
-    let Some(Node::Coordinator(leader)) = leader else { return true };
-    let counts = &observer.metrics.checkpoints;
+    let Some(leader) = cluster.leader() else { return true };
+    let counts = &cluster.world.watcher().metrics.checkpoints;
     let ended = counts.completed + counts.aborted.values().sum::<u64>();
     leader.open_checkpoints().is_none_or(|open| counts.triggered == ended + open as u64)
 }

@@ -26,10 +26,7 @@ const LONG_TRANSFER: Span = Span::secs(5);
 pub(crate) fn sample(load: &mut LoadSampler, cluster: &SimulatedCluster, now: Instant) {
     let world = &cluster.world;
     load.peak_memory = load.peak_memory.max(world.memory_in_use());
-    let workers = world.processes().filter_map(|(node, process)| match process {
-        Node::Worker(worker) if cluster.layout.contains(node) => Some(&**worker),
-        _ => None,
-    });
+    let workers = cluster.workers().map(|(_, worker)| worker);
     let work = world.watcher().metrics.work_done();
     load.sample_tasks(now, work, cluster.setup.topology.tasks(), workers);
 }

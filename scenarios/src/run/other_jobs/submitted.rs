@@ -94,25 +94,6 @@ impl SubmittedRuns {
         self.0[index].with_world(first, index, act)
     }
 
-    pub(crate) fn inject_due(&mut self, first: &mut SimulatedCluster) {
-        for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
-            if other.run.faults.next_due().is_some_and(|at| at <= first.world.now()) {
-                other.with_world(first, index, |run| run.faults.inject_due(&mut run.cluster));
-            }
-        }
-    }
-
-    /// Injects the faults whose triggers have fired, and returns whether there are any.
-    pub(crate) fn inject_fired(&mut self, first: &mut SimulatedCluster) -> bool {
-        let mut has_fired = false;
-        for (index, other) in self.0.iter_mut().enumerate() {
-            if !first.world.watcher().submitted[index].observer.fired.is_empty() {
-                has_fired |= other.with_world(first, index, TopologyRun::inject_fired);
-            }
-        }
-        has_fired
-    }
-
     /// Passes the effects of each job's faults to all other jobs.
     pub(crate) fn share_faults(&mut self, first: &mut TopologyRun) {
         let of_first = std::mem::take(&mut first.cluster.unshared_faults);
@@ -159,7 +140,7 @@ impl SubmittedRuns {
     }
 
     pub(crate) fn are_over(&self) -> bool {
-        self.0.iter().all(|other| other.has_begun && other.has_ended)
+        self.0.iter().all(|other| other.has_ended)
     }
 
     /// Starts all processes of the topologies that are due.
@@ -168,7 +149,7 @@ impl SubmittedRuns {
             if !other.has_begun && other.at <= first.world.now() {
                 other.has_begun = true;
                 other.with_world(first, index, |TopologyRun { cluster, inspector, .. }| {
-                    cluster.boot();
+                    cluster.deploy(Default::default());
                     inspector.on_boot(cluster);
                 });
             }
@@ -182,14 +163,6 @@ impl SubmittedRuns {
                 run.sample(now);
                 (run.is_over(), run.is_input_broken())
             });
-        }
-    }
-
-    pub(crate) fn drain_storage_events(&mut self, first: &mut SimulatedCluster) {
-        for (index, other) in self.0.iter_mut().enumerate() {
-            if !first.world.watcher().submitted[index].observer.storage_events.is_empty() {
-                other.with_world(first, index, TopologyRun::drain_storage_events);
-            }
         }
     }
 
