@@ -45,7 +45,6 @@ pub struct Plot {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Panel {
     pub title: String,
-    /// Horizontal axis. Has no ticks if its label is empty.
     pub x: Axis,
     pub y: Axis,
     /// Layers, from back to front.

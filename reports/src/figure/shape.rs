@@ -91,6 +91,13 @@ impl LineShape {
     }
 }
 
+/// Formats the lowest and the highest of some values: `2 s to 8 s`.
+pub(super) fn range_text(values: impl Iterator<Item = f64> + Clone, unit: Unit) -> String {
+    let [low, high] = [f64::min, f64::max]
+        .map(|pick| quantity(values.clone().reduce(pick).unwrap_or_default(), unit));
+    if low == high { low } else { format!("{low} to {high}") }
+}
+
 /// Describes the shape of a line in a sentence without a full stop. `name` and `unit` refer to the
 /// y values.
 pub fn describe_line(name: &str, unit: Unit, axis: &GridAxis, line: &[DataPoint]) -> String {
@@ -112,10 +119,7 @@ pub fn describe_line(name: &str, unit: Unit, axis: &GridAxis, line: &[DataPoint]
     match LineShape::classify(line) {
         // A difference that is not significant may still be real, so no part is called constant.
         LineShape::Flat => {
-            let [low, high] = [f64::min, f64::max].map(|pick| {
-                quantity(line.iter().map(|point| point.y).fold(line[end].y, pick), unit)
-            });
-            let range = if low == high { low } else { format!("{low} to {high}") };
+            let range = range_text(line.iter().map(|point| point.y), unit);
             format!("{name} is {range} at each {axis_name} tried")
         }
         LineShape::Slope { from, to } => {

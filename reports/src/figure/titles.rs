@@ -6,7 +6,7 @@ use stormglass_studies::sweep::grid::{GridAxis, Unit};
 use stormglass_studies::sweep::statistics::DataPoint;
 
 use super::shape::{describe_line, differ, to_point};
-use crate::figure::series::{PanelData, Series, centre_and_band};
+use crate::figure::series::{PanelData, Series};
 use crate::plot::quantity;
 use crate::text::words::unless_empty;
 
@@ -66,8 +66,7 @@ fn widest_gap(a: &Series, b: &Series, measure: Measure) -> Option<(DataPoint, Da
 
 /// Returns the central value of a series at `x`, or `None` without samples.
 fn value_at(series: &Series, measure: Measure, x: f64) -> Option<f64> {
-    let (_, summary) = series.points.iter().find(|(at, _)| *at == x)?;
-    Some(centre_and_band(measure, summary).0)
+    Some(series_points(series, measure).into_iter().find(|point| point.x == x)?.y)
 }
 
 fn max_value(measure: Measure, all_series: &[Series]) -> f64 {

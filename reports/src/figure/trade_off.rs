@@ -7,6 +7,7 @@ use stormglass_studies::trade_off::NEGLIGIBLE_COST;
 
 use super::input::{FigureInput, with_readable_name};
 use super::phases::{PHASES, stacked_panel};
+use super::shape::range_text;
 use crate::plot::{Colour, Dash, Hatch, Layer, Panel, Plot, SeriesStyle, quantity};
 
 pub(super) const MEASURES: [Measure; 5] = [
@@ -49,13 +50,6 @@ fn best_range(swept: &SweepResults) -> Vec<(f64, &CellResults)> {
     let lowest = cells.iter().map(cost).fold(f64::MAX, f64::min);
     let mut ranges = cells.split(|cell| cost(cell) > lowest + NEGLIGIBLE_COST);
     ranges.find(|range| range.iter().any(|cell| cost(cell) == lowest)).unwrap_or_default().to_vec()
-}
-
-/// Formats the lowest and the highest of some values: `2 s to 8 s`.
-pub(super) fn range_text(values: impl Iterator<Item = f64> + Clone, unit: Unit) -> String {
-    let [low, high] = [f64::min, f64::max]
-        .map(|pick| quantity(values.clone().reduce(pick).unwrap_or_default(), unit));
-    if low == high { low } else { format!("{low} to {high}") }
 }
 
 fn title(best: &[(f64, &CellResults)], tried: usize) -> String {

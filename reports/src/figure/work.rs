@@ -3,11 +3,11 @@
 
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{GridAxis, Unit};
-use stormglass_studies::sweep::statistics::{DataPoint, mean};
+use stormglass_studies::sweep::statistics::DataPoint;
 use stormglass_studies::sweep::useful_work::{FormulaParameters, UsefulWorkComparison, compare};
 
-use super::shape::differ;
-use super::trade_off::{cost_panel, range_text};
+use super::shape::{differ, range_text};
+use super::trade_off::cost_panel;
 use crate::figure::input::{FigureInput, with_readable_name};
 use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesStyle, quantity};
 
@@ -32,14 +32,12 @@ pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
     let mut points = input.swept.along_first_axis();
     points.retain(|(_, point)| !point.runs.is_empty());
     let compared = compare(assumptions, &points);
-    let axis = &input.swept.grid.axes[0];
-    let adaptive_index = axis.points.iter().position(|point| point.number.is_none());
-    let adaptive = adaptive_index.map(|index| {
-        let stride: usize =
-            input.swept.grid.axes[1..].iter().map(|axis| axis.points.len()).product();
-        let point = &input.swept.points[index * stride];
-        let (work, error) = mean(&point.samples(Measure::UsefulWork));
-        (work, error, point.summary(Measure::Interval).p50)
+    let grid = &input.swept.grid;
+    let adaptive_cell = (0..grid.cells()).find(|cell| grid.cell(*cell)[0].number.is_none());
+    let adaptive = adaptive_cell.map(|cell| {
+        let point = &input.swept.points[cell];
+        let work = point.summary(Measure::UsefulWork);
+        (work.mean, work.error, point.summary(Measure::Interval).p50)
     });
     Some(MeasuredWork { assumptions, compared, adaptive })
 }

@@ -229,9 +229,7 @@ impl<B: DrawingBackend> Pen<B> {
         let (bars, max_labels) = (panel.bar_places(), ((right - left) / 74.0) as usize);
         let labels_bars = !bars.is_empty()
             && bars.is_sorted_by(|a, b| projection.x(*a) + BAR_LABEL_WIDTH < projection.x(*b));
-        let x_ticks = if panel.x.label.is_empty() {
-            Vec::new()
-        } else if labels_bars {
+        let x_ticks = if labels_bars {
             bars.iter().map(|&value| Tick { value, label: quantity(value, panel.x.unit) }).collect()
         } else {
             ticks(&panel.x, max_labels)

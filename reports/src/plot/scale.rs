@@ -151,11 +151,9 @@ fn linear_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     (first..=last).map(tick).collect()
 }
 
-/// Formats a tick label. Uses fewer units than [`quantity`], so that neighbouring labels look
-/// alike.
+/// Formats a tick label. The label of the axis already says "per hour".
 fn tick_label(value: f64, unit: Unit) -> String {
     match unit {
-        Unit::Seconds if (1.0..600.0).contains(&value) => format!("{} s", format_number(value)),
         Unit::PerHour => format_number(value),
         unit => quantity(value, unit),
     }

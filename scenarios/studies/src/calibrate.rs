@@ -18,7 +18,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
 use crate::campaign::{self, Next, SharedLoader};
-use crate::sweep::statistics::mean;
+use crate::sweep::statistics::Summary;
 
 #[cfg(test)]
 mod tests;
@@ -217,7 +217,7 @@ impl CalibratedCosts {
         let residuals =
             self.training_set().map(|failure| residual_secs(failure.after, &failure.measured));
         let residuals: Vec<f64> = residuals.collect();
-        let (mean, error) = mean(&residuals);
+        let Summary { mean, error, .. } = Summary::of(&residuals);
         // A sample of n has n - 1 degrees of freedom, so its quantile is at index n - 2.
         let limit = residuals.len().checked_sub(2).map(|at| T_95.get(at).copied().unwrap_or(2.0));
         limit.is_none_or(|limit| mean.abs() > limit * error)
@@ -233,8 +233,7 @@ impl CalibratedCosts {
     pub fn mean_error(&self) -> f64 {
         let error =
             |failure: &ReplayedFailure| (ratio(failure.after, &failure.measured) - 1.0).abs();
-        let (mean_error, _) = mean(&self.validation_set().map(error).collect::<Vec<f64>>());
-        mean_error
+        Summary::of(&Vec::from_iter(self.validation_set().map(error))).mean
     }
 }
 
@@ -302,8 +301,7 @@ impl Calibration<'_> {
         let excess = |times: &[Span]| {
             let both = times.iter().zip(&training);
             let residuals = both.map(|(time, measured)| residual_secs(*time, measured));
-            let (mean_residual, _) = mean(&residuals.collect::<Vec<f64>>());
-            mean_residual
+            Summary::of(&Vec::from_iter(residuals)).mean
         };
         let mut total = (costs.deploy_time + costs.load_time + costs.init_time).as_secs_f64();
         let mut last =

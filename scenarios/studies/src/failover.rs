@@ -39,7 +39,6 @@ pub use model::{longest_snapshot, snapshot_time};
 pub(crate) use scheduling::idle;
 use scheduling::{SchedulingSettings, SchedulingTimes};
 use shared_run::SharedRun;
-use steady::LEAD_SHARE;
 pub(crate) use steady::completed_checkpoints;
 
 /// Number of evenly spread moments. It is prime, so that they meet all phases of round intervals.
@@ -50,6 +49,9 @@ pub const MAX_LOAD: f64 = 0.97;
 pub(crate) const ATTEMPTS: usize = 3;
 /// Longest input.
 pub(crate) const MAX_SECS: f64 = 12.0 * 3_600.0;
+/// Share of the period by which the latest failure precedes the completion of a checkpoint. Runs at
+/// another scale complete it a little earlier or later.
+const LEAD_SHARE: f64 = 0.04;
 
 /// The way in which a worker is lost. Another is ready after `cluster.restart-delay`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
@@ -513,7 +515,15 @@ impl<'a> FailoverStudy<'a> {
         else {
             return Ok(candidate);
         };
-        let outages = self.outages(steady, latest)?;
+        let run =
+            |moment: u64| self.outage(steady, steady.moment(moment), &mut steady.shared.clone());
+        let mut outages = Vec::new();
+        campaign::run(&run, self.jobs, 0..MOMENTS as u64, &|_| true, |outage| {
+            outages.push(outage);
+            Next::Continue
+        })?;
+        let outages: Measurement<Vec<Outage>> = outages.into_iter().collect();
+        let outages = outages.map(|outages| Outages::summarize(&outages, latest, steady));
         Ok(TriedSettings {
             worst: outages.map(|outages| outages.worst),
             outages: outages.ok(),
@@ -548,23 +558,6 @@ impl<'a> FailoverStudy<'a> {
         fault
             .set("wipe-and-rejoin.down", restart_delay.max(heartbeat_timeout + heartbeat_interval));
         with_fault(&silent, input, Some(fault))
-    }
-
-    /// Simulates failures at all moments. `latest` is the one just before a checkpoint completes.
-    fn outages(
-        &self,
-        steady: &SteadyState,
-        latest: Outage,
-    ) -> Result<Measurement<Outages>, Diagnostic> {
-        let run =
-            |moment: u64| self.outage(steady, steady.moment(moment), &mut steady.shared.clone());
-        let mut outages = Vec::new();
-        campaign::run(&run, self.jobs, 0..MOMENTS as u64, &|_| true, |outage| {
-            outages.push(outage);
-            Next::Continue
-        })?;
-        let outages: Measurement<Vec<Outage>> = outages.into_iter().collect();
-        Ok(outages.map(|outages| Outages::summarize(&outages, latest, steady)))
     }
 
     /// Simulates the loss of a worker at a time, with an input that outlasts the recovery.

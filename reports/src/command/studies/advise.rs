@@ -31,7 +31,7 @@ use crate::page::Terminal;
 use crate::plot::{Plot, png, svg};
 
 pub mod causes;
-mod numbers;
+pub(super) mod numbers;
 pub mod page;
 
 pub use numbers::JobNumbers;

@@ -20,6 +20,7 @@ use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_studies::{failover, trade_off};
 use stormglass_topologies::Registry;
 
+use super::advise::numbers::require_positive;
 use super::compare::add_run;
 use super::sweep::record_progress;
 use super::sweep::show::SweepReport;
@@ -80,11 +81,7 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
     let preset = preset.filter(|preset| preset.draw != Drawing::Work);
     let stated = FormulaParameters::of(&given).map(|formula| failover::span(formula.mtbf));
     let mtbf = args.mtbf.or(stated).unwrap_or(DEFAULT_MTBF);
-    if mtbf.is_zero() {
-        return Err(Diagnostic::new("--mtbf", "must be greater than 0")
-            .help("write e.g. 2d")
-            .into());
-    }
+    require_positive(&[("--mtbf", mtbf.0, "2d")])?;
     let loss = args.failure.unwrap_or(WorkerLoss::of(&given));
     let jobs = crate::command::job_count(args.jobs);
     let study = FailoverStudy::new(registry, loss, jobs, &|_| {});

@@ -14,7 +14,6 @@ use stormglass_harness::exit::CommandError;
 use stormglass_harness::help::heading;
 use stormglass_harness::signals::Signals;
 use stormglass_runner::case_header::PROGRAM;
-use stormglass_sim::units::Text;
 use stormglass_studies::campaign::{Next, Shard};
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
@@ -64,7 +63,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "KEYS=VALUES", help_heading = "Grid")]
     pub vary: Vec<String>,
     /// Measure to plot, e.g. useful-work or latency-p95; repeatable [default: recovery-time]
-    #[arg(long, value_name = "NAME", value_parser = parse_measure, help_heading = "Grid")]
+    #[arg(long, value_name = "NAME", value_parser = values::unit::<Measure>, help_heading = "Grid")]
     pub measure: Vec<Measure>,
     /// Seeds of each cell: N, A..B, A..=B or commit:HASH+N [default: 20, or those of the figure]
     #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
@@ -94,10 +93,6 @@ pub struct SweepArgs {
     /// Print the results as JSON
     #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
-}
-
-fn parse_measure(text: &str) -> Result<Measure, String> {
-    Measure::parse(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }
 
 /// Runs a sweep, writes its files, and returns a summary.

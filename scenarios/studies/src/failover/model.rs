@@ -10,10 +10,9 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Bandwidth;
 
 use super::scheduling::SchedulingSettings;
-use super::steady::LEAD_SHARE;
 use super::{
-    FailoverStudy, MAX_LOAD, MOMENTS, NoRecovery, Outage, Outages, SteadyState, TriedSettings,
-    WorkerLoss, peak_load, recovers_locally,
+    FailoverStudy, LEAD_SHARE, MAX_LOAD, MOMENTS, NoRecovery, Outage, Outages, SteadyState,
+    TriedSettings, WorkerLoss, peak_load, recovers_locally,
 };
 
 /// Least time for which a checkpoint is taken to stop processing.

@@ -9,7 +9,8 @@ use stormglass_scenarios::outcome::{RunOutcome, Shortfall};
 use stormglass_sim::time::Span;
 
 use super::{
-    ATTEMPTS, FailoverStudy, Measurement, NoRecovery, SteadyState, at_scale_of, median, with_fault,
+    ATTEMPTS, FailoverStudy, LEAD_SHARE, Measurement, NoRecovery, SteadyState, at_scale_of, median,
+    with_fault,
 };
 
 /// Fewest checkpoints from which the steady state is measured.
@@ -28,10 +29,7 @@ const QUEUED_GAP: f64 = 0.9;
 const SLOW_FACTOR: f64 = 1.25;
 /// Outputs count as on time if others within this time were as late without the failure.
 const NEIGHBOURHOOD: f64 = 10.0;
-/// Share of the period by which the latest failure precedes the completion of a checkpoint. Runs at
-/// another scale complete it a little earlier or later.
-pub(super) const LEAD_SHARE: f64 = 0.04;
-/// Least such lead, unless that is over half of the checkpoint.
+/// Least lead of the latest failure, unless that is over half of the checkpoint.
 const MIN_LEAD: f64 = 2.0;
 
 /// Trigger and completion of a checkpoint.

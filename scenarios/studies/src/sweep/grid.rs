@@ -17,7 +17,6 @@
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
-use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Names, Rate, Share, Size, Text, UnitError};
 
@@ -134,18 +133,19 @@ impl GridAxis {
             return Err(UnitError::new("a key is empty", SYNTAX_HELP));
         }
         let values = parse_values(values.trim())?;
-        let dimension = |value: &AxisValue| value.quantity.map(|quantity| quantity.kind);
+        let dimension = |value: &String| Quantity::parse(value).map(|quantity| quantity.kind);
         let first = dimension(&values[0]);
         let common = first.filter(|_| values.iter().all(|value| dimension(value) == first));
         let mut points: Vec<GridPoint> = Vec::new();
-        for value in values {
-            if points.iter().any(|point| point.label == value.label) {
-                let message = format!("`{}` is there twice", value.label);
+        for label in values {
+            if points.iter().any(|point| point.label == label) {
+                let message = format!("`{label}` is there twice");
                 return Err(UnitError::new(message, "write each value once"));
             }
-            let number = common.and(value.quantity).map(Quantity::number);
-            let settings = keys.iter().map(|key| value.setting(key)).collect();
-            points.push(GridPoint { label: value.label, number, settings });
+            let number = common.and(Quantity::parse(&label)).map(Quantity::number);
+            let settings =
+                keys.iter().map(|key| Override::from(format!("{key}={label}"))).collect();
+            points.push(GridPoint { label, number, settings });
         }
         let unit = common.unwrap_or(Unit::Number);
         Ok(GridAxis { name: keys[0].to_string(), unit, points })
@@ -157,25 +157,8 @@ impl GridAxis {
     }
 }
 
-struct AxisValue {
-    label: String,
-    quantity: Option<Quantity>,
-    /// The value of a step of a range; `None` if the user has typed the label.
-    computed: Option<TreeNode>,
-}
-
-impl AxisValue {
-    fn setting(&self, key: &str) -> Override {
-        match &self.computed {
-            // Only the parser of `--set` knows keys in quotes.
-            Some(value) if !key.contains(['"', '\'', ' ']) => Override::new(key, value.clone()),
-            _ => format!("{key}={}", self.label).into(),
-        }
-    }
-}
-
 /// Expands a list or a range into its values.
-fn parse_values(text: &str) -> Result<Vec<AxisValue>, UnitError> {
+fn parse_values(text: &str) -> Result<Vec<String>, UnitError> {
     let list = split_list(text);
     if list.iter().any(String::is_empty) {
         return Err(UnitError::new("a value is empty", "write values as a,b,c"));
@@ -193,12 +176,10 @@ fn parse_values(text: &str) -> Result<Vec<AxisValue>, UnitError> {
             ));
         }
     }
-    let typed =
-        |label: String| AxisValue { quantity: Quantity::parse(&label), label, computed: None };
-    Ok(list.into_iter().map(typed).collect())
+    Ok(list)
 }
 
-fn range_values(ends: &str, spacing: &str) -> Result<Vec<AxisValue>, UnitError> {
+fn range_values(ends: &str, spacing: &str) -> Result<Vec<String>, UnitError> {
     let error = |message: String, help: &str| Err(UnitError::new(message, help));
     let count = ["log", "lin"].iter().find_map(|how| spacing.strip_prefix(how)?.parse().ok());
     let Some(count) = count.filter(|count| (2..=MAX_RANGE_VALUES).contains(count)) else {
@@ -237,7 +218,7 @@ fn parse_range(text: &str) -> Option<(Quantity, Quantity)> {
 
 /// Returns up to `count` distinct values from `from` to `to` inclusive. Inner values are rounded to
 /// three significant digits.
-fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<AxisValue> {
+fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<String> {
     // Rates are rounded per minute, unless an end of the range needs hours.
     let has_minutes = [from, to].iter().all(|end| end.base.is_multiple_of(60));
     let unit = if from.kind == Unit::PerSecond && has_minutes { 60 } else { 1 };
@@ -257,7 +238,7 @@ fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<
     });
     let mut values: Vec<u64> = values.collect();
     values.dedup();
-    values.into_iter().map(|base| Quantity { kind: from.kind, base }.value()).collect()
+    values.into_iter().map(|base| Quantity { kind: from.kind, base }.format()).collect()
 }
 
 /// Rounds to three significant digits.
@@ -324,15 +305,6 @@ impl Quantity {
 
     fn number(self) -> f64 {
         self.base as f64 / self.kind.scale()
-    }
-
-    fn value(self) -> AxisValue {
-        let computed = match self.kind {
-            Unit::Number if self.base.is_multiple_of(1_000) => (self.base / 1_000).into(),
-            Unit::Number => SettingsTree::Real(self.number()).into(),
-            _ => self.format().into(),
-        };
-        AxisValue { label: self.format(), quantity: Some(self), computed: Some(computed) }
     }
 
     fn format(self) -> String {

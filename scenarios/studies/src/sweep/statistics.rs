@@ -29,32 +29,20 @@ impl Summary {
         let (Some(min), Some(max)) = (sorted.first(), sorted.last()) else {
             return Summary::default();
         };
-        let (mean, error) = mean(samples);
-        let percentile = |percent: f64| quantile(&sorted, percent / 100.0);
+        let n = samples.len() as f64;
+        let mean = samples.iter().sum::<f64>() / n;
+        let squares: f64 = samples.iter().map(|sample| (sample - mean) * (sample - mean)).sum();
+        let error = if n > 1.0 { libm::sqrt(squares / (n - 1.0) / n) } else { 0.0 };
         Summary {
             samples: samples.len() as u64,
             mean,
             error,
             min: *min,
-            p5: percentile(5.0),
-            p50: percentile(50.0),
-            p95: percentile(95.0),
+            p5: quantile(&sorted, 0.05),
+            p50: quantile(&sorted, 0.5),
+            p95: quantile(&sorted, 0.95),
             max: *max,
         }
-    }
-}
-
-/// Returns the mean and its standard error.
-pub fn mean(samples: &[f64]) -> (f64, f64) {
-    if samples.is_empty() {
-        return (0.0, 0.0);
-    }
-    let n = samples.len() as f64;
-    let mean = samples.iter().sum::<f64>() / n;
-    let squares: f64 = samples.iter().map(|sample| (sample - mean) * (sample - mean)).sum();
-    match samples.len() {
-        1 => (mean, 0.0),
-        _ => (mean, libm::sqrt(squares / (n - 1.0) / n)),
     }
 }
 

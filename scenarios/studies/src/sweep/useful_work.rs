@@ -16,7 +16,7 @@ use stormglass_sim::time::Instant;
 
 use super::CellResults;
 use super::facts::{Measure, SweepFacts};
-use super::statistics::mean;
+use super::statistics::Summary;
 
 #[cfg(test)]
 mod tests;
@@ -144,17 +144,16 @@ pub fn compare(
 ) -> Vec<UsefulWorkComparison> {
     let compare_point = |(interval, point): &(f64, &CellResults)| {
         let facts = || point.runs.iter().map(|run| &run.facts);
-        let (measured, error) = mean(&point.samples(Measure::UsefulWork));
+        let Summary { mean: measured, error, .. } = point.summary(Measure::UsefulWork);
         let models: Vec<f64> =
             facts().filter_map(|facts| facts.model_ppm).map(|ppm| ppm as f64 / 1e6).collect();
-        let (model, _) = mean(&models);
         UsefulWorkComparison {
             interval: *interval,
             failures: facts().map(|facts| facts.faults).sum(),
             measured,
             error,
             formula: assumptions.useful_work(*interval),
-            model,
+            model: Summary::of(&models).mean,
             gap: estimate_gap(assumptions, *interval, &facts().collect::<Vec<_>>()),
         }
     };
@@ -168,7 +167,7 @@ fn estimate_gap(
 ) -> FormulaGap {
     let FormulaParameters { cost, mtbf, restart } = assumptions;
     let medians = facts.iter().map(|run| run.checkpoint).map(|[_, p50, ..]| p50 as f64 / 1e9);
-    let (checkpoint_time, _) = mean(&Vec::from_iter(medians));
+    let checkpoint_time = Summary::of(&Vec::from_iter(medians)).mean;
     let downtimes = || facts.iter().map(|run| run.downtime);
     let failures: u64 = downtimes().map(|(failures, _)| failures).sum();
     let total_downtime: f64 = downtimes().map(|(_, nanos)| nanos as f64 / 1e9).sum();

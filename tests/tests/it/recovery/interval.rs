@@ -15,7 +15,7 @@ use stormglass_sim::units::{Between, Share};
 use stormglass_studies::campaign::Next;
 use stormglass_studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
-use stormglass_studies::sweep::statistics::mean;
+use stormglass_studies::sweep::statistics::Summary;
 use stormglass_studies::sweep::useful_work::{FormulaParameters, compare};
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -92,7 +92,7 @@ fn useful_work_follows_the_exact_formula() {
         assert!(result.z_score() < 4.0, "{result:?}");
         let off = |facts: &SweepFacts| facts.useful_ppm as f64 - facts.model_ppm.unwrap() as f64;
         let off: Vec<f64> = point.runs.iter().map(|run| off(&run.facts) / 1e6).collect();
-        let (off, error) = mean(&off);
+        let Summary { mean: off, error, .. } = Summary::of(&off);
         assert!(off.abs() < 0.003, "off the model by {off} +- {error}: {result:?}");
     }
     let [left, middle, right] = [1, 2, 3].map(|at| compared[at].measured);
@@ -140,7 +140,7 @@ fn the_adaptive_interval_finds_the_optimum() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn the_adaptive_interval_is_as_good_as_the_best_fixed_one() {
-    let work = |fixed: Option<f64>| mean(&useful(&runs(fixed, 100, 2))).0;
+    let work = |fixed: Option<f64>| Summary::of(&useful(&runs(fixed, 100, 2))).mean;
     let best_work = work(Some(best()));
     let is_good = |work: f64| work >= best_work * 0.99;
     let adaptive = work(None);

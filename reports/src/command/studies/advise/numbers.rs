@@ -61,7 +61,7 @@ pub struct JobNumbers {
 }
 
 /// Checks that each `(argument, value, example)` is above 0.
-pub(super) fn require_positive(values: &[(&str, u64, &str)]) -> Result<(), Diagnostic> {
+pub(crate) fn require_positive(values: &[(&str, u64, &str)]) -> Result<(), Diagnostic> {
     match values.iter().find(|(_, value, _)| *value == 0) {
         Some((argument, _, example)) => Err(Diagnostic::new(argument, "must be greater than 0")
             .help(format!("write e.g. {example}"))),

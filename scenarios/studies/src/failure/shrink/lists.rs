@@ -16,9 +16,9 @@ const LAST_FAULT_COUNTS: [usize; 4] = [1, 2, 3, 5];
 const FEW_FAULTS: usize = 3;
 const FORKS_PER_FAULT: u64 = 32;
 
-/// Settings that are never removed, because they define the claim under test or are counts that
-/// another pass lowers. A listed table is protected with all its keys.
-const PROTECTED_KEYS: [&str; 17] = [
+/// Settings that are never removed, because they define the claim under test or are left to
+/// another pass. A listed table is protected with all its keys.
+const PROTECTED_KEYS: [&str; 20] = [
     "name",
     "scripts",
     "allow-hazards",
@@ -36,6 +36,9 @@ const PROTECTED_KEYS: [&str; 17] = [
     "cluster.workers",
     "cluster.slots",
     "cluster.coordinators",
+    "cluster.stores",
+    "store.replication",
+    "operation",
 ];
 /// Keys of each topic that are never removed. An input without its limit may be endless.
 const PROTECTED_TOPIC_KEYS: [&str; 10] = [
@@ -51,7 +54,7 @@ const PROTECTED_TOPIC_KEYS: [&str; 10] = [
     "partitions",
 ];
 /// Tables whose keys depend on each other, and which are therefore removed as a whole.
-const ATOMIC_TABLES: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
+const ATOMIC_TABLES: [&str; 3] = ["input.burst", "checkpoint.adaptive", "queries"];
 
 /// Returns the candidates in which the operation at `index`, if it is an upgrade, has one key less.
 fn with_simpler_upgrade(best: &Candidate, index: usize) -> Vec<Candidate> {
@@ -166,10 +169,8 @@ impl Shrinker<'_> {
                     .any(|key| is_within(path, &format!("{}.{key}", topic.key)))
             };
             // `phases.lull` is the recovery deadline that the progress invariant checks.
-            let protected = PROTECTED_KEYS.iter().chain(progress.then_some(&"phases.lull"));
-            let left_to_other_passes = ["cluster.stores", "store.replication", "operation"];
-            protected.chain(&left_to_other_passes).any(|kept| is_within(path, kept))
-                || topics.iter().any(is_topic_key)
+            let mut protected = PROTECTED_KEYS.iter().chain(progress.then_some(&"phases.lull"));
+            protected.any(|kept| is_within(path, kept)) || topics.iter().any(is_topic_key)
         };
         let removal_unit = |path: String| {
             let table = ATOMIC_TABLES.iter().find(|table| is_within(&path, table));
