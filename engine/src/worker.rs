@@ -9,7 +9,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{Addressee, Attempt, Generation, TaskId};
+use stormglass_api::ids::{Addressee, Generation, TaskId};
 use stormglass_api::time::source_watermarks::{AlignedPartition, PartitionTime};
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::control::Scheduler;
@@ -123,7 +123,6 @@ struct Region {
     /// The newest assignment that includes them.
     assignment: Arc<Assignment>,
     generation: Generation,
-    attempt: Attempt,
     links: Links,
     locations: Vec<TaskLocation>,
     tasks: Vec<Task>,
@@ -779,7 +778,6 @@ impl Worker {
         self.regions.push(Region {
             assignment: assignment.clone(),
             generation: assignment.generation,
-            attempt: assignment.attempt,
             links,
             locations,
             tasks: Vec::new(),
@@ -904,23 +902,9 @@ impl Worker {
         cx: &mut Cx,
         f: impl FnOnce(&mut Vec<Task>, &mut Env) -> TaskResult,
     ) {
-        let (tasks, mut env) = self.tasks_and_env(index, cx);
-        if f(tasks, &mut env).is_err() {
-            let (me, failed) = (env.cx.me(), tasks.first().map(|task| task.runtime.id));
-            env.report_broken(me, failed);
-            env.cx.exit();
-        }
-    }
-
-    /// Returns the tasks of a region and the environment to run them in.
-    fn tasks_and_env<'a, 'b>(
-        &'a mut self,
-        index: usize,
-        cx: &'a mut Cx<'b>,
-    ) -> (&'a mut Vec<Task>, Env<'a, 'b>) {
         let region = &mut self.regions[index];
         assert!(region.observations.is_empty(), "no observation stays buffered between handlers");
-        let env = Env {
+        let mut env = Env {
             cx,
             observations: &mut region.observations,
             has_mixed_observations: false,
@@ -931,7 +915,7 @@ impl Worker {
             control: &mut self.control,
             load_stats: &mut self.load_stats,
             generation: region.generation,
-            attempt: region.attempt,
+            attempt: region.deployment.assignment.attempt,
             is_running: region.is_running,
             restored: region.deployment.restore.as_ref().map(|(_, permit)| permit.checkpoint()),
             locations: &region.locations,
@@ -939,7 +923,12 @@ impl Worker {
             frames_sent: &mut self.frames_sent,
             restoring_tasks: &mut self.restoring_tasks,
         };
-        (&mut region.tasks, env)
+        let tasks = &mut region.tasks;
+        if f(tasks, &mut env).is_err() {
+            let (me, failed) = (env.cx.me(), tasks.first().map(|task| task.runtime.id));
+            env.report_broken(me, failed);
+            env.cx.exit();
+        }
     }
 }
 

@@ -441,7 +441,7 @@ pub struct Deployment {
 }
 
 /// A batch of tuples on one channel, optionally followed by a barrier.
-#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode, Default)]
 #[hot]
 pub struct Data {
     pub generation: Generation,
@@ -458,7 +458,7 @@ pub struct Data {
 }
 
 /// Flow-control credit: permission to send more tuples on a channel.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode, Default)]
 #[hot]
 pub struct Credit {
     pub generation: Generation,

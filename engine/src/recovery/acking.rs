@@ -118,7 +118,7 @@ impl TaskRecovery for AckingTask {
             };
         }
         if let Role::Sink(sink) = &mut runtime.role {
-            return sink.recover(&Snapshot::default(), env);
+            return sink.connector().restore(&Snapshot::default(), env);
         }
         let restore = deployment.restore.as_ref();
         let part = restore.map(|(completed, _)| &completed.parts[runtime.id.index()]);
@@ -229,7 +229,7 @@ impl TaskRecovery for AckingTask {
                     && env.is_running
                     && self.may_execute()
                 {
-                    bolt.tick(runtime.id, component, &mut runtime.outbox, env)?;
+                    bolt.tick(runtime.id, &mut runtime.outbox, env)?;
                     return Ok(true);
                 }
             }
@@ -269,7 +269,7 @@ impl TaskRecovery for AckingTask {
         if let (Some(steps), Role::Sink(sink)) = (&mut self.steps, &mut runtime.role)
             && env.cluster.recovery.tracks_tuples()
         {
-            sink.request_confirmation(steps.on_written(data), env);
+            sink.connector().flush(steps.on_written(data), None, env);
         } else if let Some(steps) = &mut self.steps {
             steps.note_ticks(data, env);
         }

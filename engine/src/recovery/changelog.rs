@@ -11,7 +11,6 @@
 //! This is the task half; a service like Kafka stores the topics. The
 //! coordinator has no part in this mechanism.
 
-use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -21,7 +20,6 @@ use stormglass_cluster::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
 use stormglass_cluster::message::{Data, Deployment, Message};
-use stormglass_cluster::model::sink_output::TransactionRecords;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
@@ -72,8 +70,9 @@ impl ChangelogTask {
             replace_runtime(runtime, env);
         } else if runtime.progress.is_none()
             && matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
-            && let Some((transactions, state)) = local_changelog::load(task, env)
+            && let Some((transactions, state)) = local_changelog::read(task, env)
         {
+            env.cx.probe(Probe::LocalStateTaken);
             restore_state(transactions, &state, runtime, env);
         }
         let can_reuse_state = !is_replicated || !is_source(&runtime.role);
@@ -395,18 +394,13 @@ fn restore_state(durable: u64, state: &TopicState, runtime: &mut TaskRuntime, en
         _ => None,
     };
     runtime.progress = Some(ChangelogProgress {
-        incarnation: TaskIncarnation::default(),
         transactions: durable,
         consumed: state.inbox_offset,
         next_batch: state.inbox_offset.batches,
-        emitted: Vec::new(),
-        records: TransactionRecords::default(),
         committed: state.inbox_offset,
         committed_positions: state.snapshot.positions.clone(),
-        unconfirmed: VecDeque::new(),
-        opened_at: None,
-        is_handing_over: false,
         local,
+        ..ChangelogProgress::default()
     });
 }
 

@@ -81,7 +81,7 @@ impl BoltTask {
     /// Fails the task if its child has failed.
     pub(crate) fn exit(&mut self, task: TaskId, outbox: &mut Outbox, env: &mut Env) -> TaskResult {
         let Some(error) = self.child_error.take() else { return Ok(()) };
-        let mut cx = Emitter::new(task, env.component(task), None, None, outbox, env);
+        let mut cx = Emitter::new(task, None, None, outbox, env);
         begin_round(&mut self.timer_rounds, &mut cx);
         Err(cx.on_error(error))
     }
@@ -130,7 +130,6 @@ impl BoltTask {
         &mut self,
         until: i64,
         task: TaskId,
-        component: &Component,
         outbox: &mut Outbox,
         env: &mut Env,
     ) -> TaskResult {
@@ -143,7 +142,7 @@ impl BoltTask {
         if first.is_none_or(|first| first > until) {
             return Ok(());
         }
-        let mut cx = Emitter::new(task, component, keyed, operator.as_mut(), outbox, env);
+        let mut cx = Emitter::new(task, keyed, operator.as_mut(), outbox, env);
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());
         }
@@ -160,22 +159,15 @@ impl BoltTask {
         }
         env.flush_observations();
         // A flush only executes buffered tuples, whose CPU time is spent.
-        if !component.timing.flushes {
+        if !env.component(task).timing.flushes {
             outbox.on_timers_fired(fired, env);
         }
         Ok(())
     }
 
     /// Calls the bolt for a tick, or for its start if this is the first call.
-    pub(crate) fn tick(
-        &mut self,
-        task: TaskId,
-        component: &Component,
-        outbox: &mut Outbox,
-        env: &mut Env,
-    ) -> TaskResult {
-        let mut cx =
-            Emitter::new(task, component, None, self.states.operator.as_mut(), outbox, env);
+    pub(crate) fn tick(&mut self, task: TaskId, outbox: &mut Outbox, env: &mut Env) -> TaskResult {
+        let mut cx = Emitter::new(task, None, self.states.operator.as_mut(), outbox, env);
         begin_round(&mut self.timer_rounds, &mut cx);
         let domain = TimeDomain::Processing;
         let at = (cx.env.cx.wall_clock().nanos() / 1_000_000) as i64;
@@ -199,7 +191,7 @@ impl BoltTask {
     ) -> TaskResult {
         self.start_host(task, outbox, env)?;
         let operator = self.states.operator.as_mut();
-        let mut cx = Emitter::new(task, env.component(task), None, operator, outbox, env);
+        let mut cx = Emitter::new(task, None, operator, outbox, env);
         begin_round(&mut self.timer_rounds, &mut cx);
         cx.hosted_event = Some(Box::new(event));
         let kind =
@@ -243,7 +235,7 @@ impl BoltTask {
             (rows, width) = (lookups.append_answers(&rows, width), width + 1);
         }
         let (has_rows, mut rows) = (!rows.is_empty(), rows.chunks(width.max(1)));
-        let mut cx = Emitter::new(task, component, keyed, operator.as_mut(), outbox, env);
+        let mut cx = Emitter::new(task, keyed, operator.as_mut(), outbox, env);
         cx.sender = from;
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());

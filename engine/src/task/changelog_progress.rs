@@ -13,7 +13,7 @@ use stormglass_sim::time::Instant;
 use crate::task::local_changelog::LocalChangelog;
 
 /// Transactional progress of a task. Survives a change of generation together with the task.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ChangelogProgress {
     pub(crate) incarnation: TaskIncarnation,
     /// Number of transactions so far, over all incarnations of the task.

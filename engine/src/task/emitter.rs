@@ -138,12 +138,12 @@ impl Execution {
 impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     pub(crate) fn new(
         task: TaskId,
-        component: &'a Component,
         keyed: Option<&'a mut KeyedState>,
         operator: Option<&'a mut OperatorState>,
         outbox: &'a mut Outbox,
         env: &'a mut Env<'b, 'c>,
     ) -> Self {
+        let component = env.component(task);
         let input = Execution::new(Root(0), Child::ROOT);
         let time = component.timing.source.map(|source| (source.stream, source.field));
         let tracks_trees = env.cluster.recovery.tracks_tuples();
@@ -314,7 +314,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     #[inline]
     pub(crate) fn anchor_to(&mut self, head: &Head) -> MessageId {
         self.outbox.begin_tree(head.tree);
-        self.input.number = self.outbox.unacked.next_number();
+        self.outbox.executed += 1;
+        self.input.number = self.outbox.executed;
         MessageId { generation: self.env.generation, number: self.input.number }
     }
 
@@ -357,7 +358,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
         self.outbox
             .unacked
-            .hold(number, HeldTuple { head: *head, edges, next_child, used_streams });
+            .insert(number, HeldTuple { head: *head, edges, next_child, used_streams });
     }
 
     /// Reports a tuple that the bolt has failed to the acker.
@@ -495,7 +496,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let mut numbers: Vec<u64> = anchors.iter().map(|anchor| self.number_of(*anchor)).collect();
         numbers.sort_unstable();
         numbers.dedup();
-        numbers.retain(|number| match self.outbox.unacked.get_mut(*number) {
+        numbers.retain(|number| match self.outbox.unacked.get(number) {
             Some(held) => held.head.tree != Tree::NONE,
             None => *number == self.input.number && !self.outbox.is_unanchored(),
         });
@@ -864,7 +865,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if number == self.input.number {
             self.input.verdict.get_or_insert(TreeVerdict::Acked);
         } else if let Some(HeldTuple { head, edges, used_streams, .. }) =
-            self.outbox.unacked.release(number)
+            self.outbox.unacked.remove(&number)
         {
             let (task, generation, root) = (self.task, self.env.generation, head.root);
             let unused = self.declared_streams & !used_streams;
@@ -879,7 +880,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         let number = self.number_of(tuple);
         if number == self.input.number {
             self.input.verdict = Some(TreeVerdict::Failed);
-        } else if let Some(tuple) = self.outbox.unacked.release(number) {
+        } else if let Some(tuple) = self.outbox.unacked.remove(&number) {
             self.note(|step| step.held.push((tuple.head.root, HeldUse::Failed)));
             self.fail_tuple(&tuple.head, tuple.edges);
         }
@@ -889,7 +890,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if number == self.input.number {
             return self.emit_to(stream, values);
         }
-        let Some(held) = self.outbox.unacked.get_mut(number).copied() else {
+        let Some(held) = self.outbox.unacked.get(&number).copied() else {
             let before = self.outbox.swap_tree((Tree::NONE, 0));
             self.emit_to(stream, values);
             self.outbox.swap_tree(before);
@@ -908,7 +909,9 @@ impl BoltContext for Emitter<'_, '_, '_> {
         }
         let Execution { next_child, used_streams, .. } =
             core::mem::replace(&mut self.input, current);
-        self.outbox.unacked.hold(number, HeldTuple { head, edges: sent, next_child, used_streams });
+        self.outbox
+            .unacked
+            .insert(number, HeldTuple { head, edges: sent, next_child, used_streams });
     }
     fn emit_with_anchors(&mut self, anchors: &[MessageId], stream: &str, values: &[Value]) {
         self.emit_joined(None, anchors, stream, values);

@@ -24,7 +24,7 @@ use unaligned::UnalignedCheckpoint;
 const NO_CHANNEL: u16 = u16::MAX;
 
 /// The receiving side of one task for one attempt.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Inputs {
     task: TaskId,
     channels: Vec<Channel>,
@@ -48,7 +48,7 @@ pub(crate) struct Inputs {
     aborted: SortedSet<CheckpointId>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Channel {
     from: TaskId,
     is_blocked: bool,
@@ -76,30 +76,11 @@ impl Inputs {
                 let slot = &mut channel_from[from.index()];
                 if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;
-                    channels.push(Channel {
-                        from,
-                        is_blocked: false,
-                        barrier: None,
-                        credit_owed: 0,
-                        carries_state_writes,
-                    });
+                    channels.push(Channel { from, carries_state_writes, ..Channel::default() });
                 }
             }
         }
-        Inputs {
-            task,
-            channels,
-            channel_from,
-            queue: VecDeque::new(),
-            next_sequence: 0,
-            queued_bytes: 0,
-            reserved_bytes: 0,
-            unaligned: None,
-            aligning: None,
-            tracked: Vec::new(),
-            last_finished: CheckpointId(0),
-            aborted: SortedSet::new(),
-        }
+        Inputs { task, channels, channel_from, ..Inputs::default() }
     }
 
     /// Whether any tuples are queued, including those on blocked channels.
@@ -170,12 +151,6 @@ impl Inputs {
         })
     }
 
-    /// Removes the batch at a queue index, and returns it with its sequence number.
-    pub(crate) fn take(&mut self, at: usize, env: &mut Env) -> Option<(u64, Arc<Data>)> {
-        let number = self.queue.get(at)?.0;
-        Some((number, self.remove(at, env)?))
-    }
-
     /// Queues a batch for later execution.
     pub(crate) fn enqueue(&mut self, data: Arc<Data>) {
         self.queued_bytes += data.batch.size();
@@ -183,14 +158,14 @@ impl Inputs {
         self.next_sequence += 1;
     }
 
-    fn remove(&mut self, at: usize, env: &mut Env) -> Option<Arc<Data>> {
-        let (_, data) = self.queue.remove(at)?;
+    pub(crate) fn take(&mut self, at: usize, env: &mut Env) -> Option<(u64, Arc<Data>)> {
+        let (number, data) = self.queue.remove(at)?;
         self.queued_bytes -= data.batch.size();
         if self.queue.is_empty() {
             assert_eq!(self.queued_bytes, 0, "an empty queue holds no bytes");
             self.release_memory(env);
         }
-        Some(data)
+        Some((number, data))
     }
 
     /// Returns credit for an executed batch, in portions of at least a quarter of the window. A

@@ -262,16 +262,8 @@ impl<'a, 'b> Env<'a, 'b> {
         piece.batch.size().max(each * piece.batch.len() as u64)
     }
 
-    pub(crate) fn service_client(
-        &mut self,
-        task: TaskId,
-        service: ServiceId,
-    ) -> ServiceClient<'_, 'b> {
-        self.client(task, Some(service))
-    }
-
-    /// Returns the client of a source task. That of a spout without a service reaches no process.
-    pub(crate) fn source_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
+    /// Client of the service of the task's component.
+    pub(crate) fn service_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
         self.client(task, self.cluster.topology.component_of(task).service)
     }
 

@@ -18,7 +18,6 @@ use stormglass_cluster::message::topics::{InboxOffset, TopicState};
 use stormglass_cluster::model::changelog::Changelog;
 use stormglass_cluster::model::frame::{FrameEncoder, read_frame};
 use stormglass_cluster::model::snapshot::Snapshot;
-use stormglass_cluster::probes::Probe;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::{DiskOp, FileName};
 use stormglass_sim::payload::Payload;
@@ -137,16 +136,7 @@ impl LocalChangelog {
     }
 }
 
-/// Loads the local state of a starting task, with the number of transactions that it covers.
-pub(crate) fn load(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
-    let state = read(task, env);
-    if state.is_some() {
-        env.cx.probe(Probe::LocalStateTaken);
-    }
-    state
-}
-
-fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
+pub(crate) fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
     let (file, lane) = (file_name(task, env), env.lane(task));
     if let Some(engine) = env.cluster.storage_engine.clone() {
         return embedded::read(&*engine, task, &file, env);

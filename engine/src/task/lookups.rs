@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::component::{Bolt, LookupRequest};
-use stormglass_api::ids::{ServiceId, TaskId};
+use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Component;
 use stormglass_api::topology::stream::{Stream, TableAccess};
 use stormglass_api::tuple::{MessageId, Tuple};
@@ -27,7 +27,6 @@ use crate::task::states::foreign::ForeignRows;
 #[derive(Clone, Debug)]
 pub(crate) struct TaskLookups {
     task: TaskId,
-    service: ServiceId,
     client: Box<dyn AsyncLookup>,
     capacity: usize,
     /// Whether batches of different channels must keep their order, too, as in a changelog's inbox.
@@ -59,7 +58,6 @@ impl TaskLookups {
         });
         Some(Box::new(TaskLookups {
             task,
-            service,
             client,
             capacity: component.lookup_capacity as usize,
             is_one_queue: cluster.recovery.commit_interval().is_some(),
@@ -97,7 +95,7 @@ impl TaskLookups {
         {
             self.is_timer_set = true;
             let after = due.since(env.cx.now());
-            env.service_client(self.task, self.service).set_timer(after, 0);
+            env.service_client(self.task).set_timer(after, 0);
         }
     }
 
@@ -109,7 +107,7 @@ impl TaskLookups {
 
     fn call(&mut self, env: &mut Env, call: impl FnOnce(&mut dyn AsyncLookup, &mut LookupContext)) {
         env.call(self.task, |env| {
-            let client = env.service_client(self.task, self.service);
+            let client = env.service_client(self.task);
             call(&mut *self.client, &mut LookupContext { client, sent: &mut self.sent });
         });
     }

@@ -1,11 +1,11 @@
 //! The emitting side of a task: routing and batching.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::grouping::{Locality, Route, Router, RouterContext};
-use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
+use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
 use stormglass_api::planted::RareEvent;
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
@@ -18,7 +18,7 @@ use stormglass_sim::node::TimerId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::links::{Env, TaskLocation, tuples_per_slice};
-use super::manual_acks::HeldTuples;
+use super::manual_acks::HeldTuple;
 use super::meter::Meter;
 use crate::acker::edge_id;
 use crate::task::bugs;
@@ -42,10 +42,9 @@ const NO_CHANNEL: u16 = u16::MAX;
 /// The emitting side of one task for one attempt.
 ///
 /// Invariant: `stalled_channels` is the number of channels with a queued batch that is not held.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
     task: TaskId,
-    generation: Generation,
     routers: Vec<Router>,
     channels: Vec<Channel>,
     /// Index in `channels`, by the receiver's task id minus 1.
@@ -78,13 +77,15 @@ pub(crate) struct Outbox {
     /// Whether a bolt sent its final watermark in an older generation, so that it may be lost.
     pub(crate) must_repeat_end: bool,
     calls: PendingCalls,
-    /// Tuples that the bolt acks manually.
-    pub(crate) unacked: HeldTuples,
+    /// Sequence number of the last executed tuple, within this task and generation.
+    pub(crate) executed: u64,
+    /// Tuples that the bolt has neither acked nor failed, by sequence number.
+    pub(crate) unacked: BTreeMap<u64, HeldTuple>,
     joined_trees: anchors::JoinedTrees,
     pub(crate) meter: Meter,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Channel {
     to: TaskId,
     to_bolt: bool,
@@ -141,45 +142,23 @@ impl Outbox {
                     channels.push(Channel {
                         to,
                         to_bolt: matches!(subscriber.kind, ComponentKind::Bolt(_)),
-                        open: OpenBatch::default(),
                         batch_size,
                         is_slow_target: batch_size < flow.batch as usize,
-                        recent_batch_len: 0,
                         window: window.clone(),
                         credit: window.tuples.into(),
-                        queue: VecDeque::new(),
-                        held: VecDeque::new(),
-                        has_stalled: false,
-                        last_empty: None,
+                        ..Channel::default()
                     });
                 }
             }
         }
         Outbox {
             task,
-            generation,
             next_refresh: routers.iter().any(Router::is_load_aware).then_some(Instant::ZERO),
             routers,
             channels,
             channel_to,
-            stalled_channels: 0,
-            open_batches: 0,
-            has_full_batch: false,
-            flush_timer: None,
-            flush_due: Instant::ZERO,
-            tree: Tree::NONE,
-            edges: 0,
-            acks: Vec::new(),
             topic_output: env.cluster.recovery.commit_interval().map(|_| Vec::new()),
-            is_topic_full: false,
-            firing_timers: 0,
-            has_timer_results: false,
-            must_repeat_end: false,
-            calls: PendingCalls::default(),
-            unacked: HeldTuples::default(),
-            joined_trees: anchors::JoinedTrees::default(),
-            meter: Meter::default(),
-            barrier_at: Instant::ZERO,
+            ..Outbox::default()
         }
     }
 
@@ -234,7 +213,7 @@ impl Outbox {
 
     /// Fails all tuples that the bolt has not acked yet.
     pub(crate) fn fail_held(&mut self) {
-        for tuple in self.unacked.release_all() {
+        for tuple in core::mem::take(&mut self.unacked).into_values() {
             self.ack(&tuple.head, None);
         }
     }
@@ -301,7 +280,7 @@ impl Outbox {
             Route::One(to, hash) => self.add_for(at, to, Head { hash, ..head }, values),
             Route::Random(to, index) => {
                 self.add_for(at, to, head, values);
-                let (task, generation, word) = (self.task, self.generation, index.into());
+                let (task, generation, word) = (self.task, env.generation, index.into());
                 env.buffer_observation(Observation::Answered { task, generation, word });
             }
             Route::Several(targets) => {

@@ -213,7 +213,7 @@ impl TaskRuntime {
         if let Role::Bolt(bolt) = &mut self.role
             && component.timing.flushes
         {
-            bolt.fire_processing_timers(i64::MAX, self.id, component, &mut self.outbox, env)?;
+            bolt.fire_processing_timers(i64::MAX, self.id, &mut self.outbox, env)?;
             bolt.states.after_batch(env);
         }
         Ok(())

@@ -6,22 +6,18 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Delivery;
 use stormglass_api::tuple::Head;
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::connector::client::ClientEvent;
-use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::{Data, Message};
-use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::sink_output::{SinkOutput, TransactionRecords};
-use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::Probe;
 
 use super::inputs::Inputs;
-use super::links::{Env, TaskResult};
+use super::links::Env;
 use crate::task::bugs;
 
 mod two_phase_commit;
@@ -52,31 +48,22 @@ impl Sink {
         let writer = if recovery.commit_interval().is_some() {
             Output::Topic(TransactionRecords::default())
         } else {
-            let service = topology.component_of(task).service.expect("each sink has a service");
-            Output::Connector(Box::new(ConnectorSink::new(task, service, delivery, topology)))
+            Output::Connector(Box::new(ConnectorSink::new(task, delivery, topology)))
         };
         Sink { task, inputs, writer }
     }
 
-    fn connector(&mut self) -> Option<&mut ConnectorSink> {
+    /// The sink's connector. Panics under recovery by changelog, which has none.
+    pub(crate) fn connector(&mut self) -> &mut ConnectorSink {
         match &mut self.writer {
-            Output::Connector(sink) => Some(sink),
-            Output::Topic(_) => None,
+            Output::Connector(sink) => sink,
+            Output::Topic(_) => unreachable!("a sink that writes to a topic has no connector"),
         }
     }
 
     /// Whether the window allows more records to be sent.
     pub(crate) fn has_room(&self) -> bool {
         !matches!(&self.writer, Output::Connector(sink) if sink.awaited >= WINDOW)
-    }
-
-    /// Handles an event of the connector's client. Returns the step that the sink has completed.
-    pub(crate) fn on_client_event(
-        &mut self,
-        event: ClientEvent<'_>,
-        env: &mut Env,
-    ) -> Option<SinkProgress> {
-        self.connector()?.on_event(event, env)
     }
 
     /// Whether the sink must wait for the service's acknowledgements.
@@ -86,12 +73,6 @@ impl Sink {
             env.cx.probe(Probe::SinkStalled);
         }
         full && !env.cx.bug(bugs::SINK_WINDOW_IGNORED)
-    }
-
-    /// Commits the transactions in a restored checkpoint, and aborts the others of older
-    /// generations.
-    pub(crate) fn recover(&mut self, snapshot: &Snapshot, env: &mut Env) {
-        self.connector().into_iter().for_each(|sink| sink.restore(snapshot, env));
     }
 
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) {
@@ -121,34 +102,6 @@ impl Sink {
             onto.texts.append(&mut records.texts);
             onto.value_bytes += core::mem::take(&mut records.value_bytes);
         }
-    }
-
-    /// Takes the sink's snapshot. Returns the checkpoint up to which the service must still
-    /// confirm writes, if any. That checkpoint may be an aborted one.
-    pub(crate) fn snapshot_state(
-        &mut self,
-        barrier: &Barrier,
-        snapshot: &mut Snapshot,
-        env: &mut Env,
-    ) -> Option<CheckpointId> {
-        self.connector()?.snapshot_state(*barrier, snapshot, env)
-    }
-
-    /// With acking instead of barriers: asks the service to confirm all writes, under a request
-    /// number.
-    pub(crate) fn request_confirmation(&mut self, number: CheckpointId, env: &mut Env) {
-        self.connector().into_iter().for_each(|sink| _ = sink.flush(number, None, env));
-    }
-
-    /// Commits all transactions up to a completed checkpoint.
-    pub(crate) fn commit(&mut self, checkpoint: CheckpointId, env: &mut Env) -> TaskResult {
-        self.connector().map_or(Ok(()), |sink| sink.on_checkpoint_completed(checkpoint, env))
-    }
-
-    /// Handles an aborted checkpoint. Its transaction stays pending, and is committed with a later
-    /// one.
-    pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
-        self.connector().into_iter().for_each(|sink| sink.on_checkpoint_aborted(checkpoint, env));
     }
 
     pub(crate) fn wait(&self) -> Option<Wait> {

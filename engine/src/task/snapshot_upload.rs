@@ -24,27 +24,17 @@ use crate::state_backend::MAX_MEMORY_STATE_BYTES;
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotUploads {
     task: TaskId,
-    pending: Vec<PendingUpload>,
+    pending: Vec<SnapshotUpload>,
     /// Snapshots on which increments may build once their checkpoints are complete.
-    acknowledged: Vec<DurableSnapshot>,
+    acknowledged: Vec<SnapshotUpload>,
 }
 
-/// A snapshot that was acknowledged.
+/// A snapshot, and the confirmations that it still needs to be durable.
 #[derive(Clone, Debug)]
-struct DurableSnapshot {
+struct SnapshotUpload {
     checkpoint: CheckpointId,
     handle: Arc<SnapshotHandle>,
-    /// Size of the snapshot's own file.
-    bytes: u64,
-    checksum: u64,
-}
-
-/// A snapshot that is not yet durable.
-#[derive(Clone, Debug)]
-struct PendingUpload {
-    checkpoint: CheckpointId,
-    handle: Arc<SnapshotHandle>,
-    /// Size of the snapshot's own file, which is held in memory.
+    /// Size of the snapshot's own file, which is held in memory until it is acknowledged.
     bytes: u64,
     checksum: u64,
     /// The snapshot's own file, until the store confirms it.
@@ -53,7 +43,7 @@ struct PendingUpload {
     awaits_receiver: Option<CheckpointId>,
 }
 
-impl PendingUpload {
+impl SnapshotUpload {
     fn is_durable(&self) -> bool {
         self.unconfirmed.is_none() && self.awaits_receiver.is_none()
     }
@@ -75,7 +65,7 @@ impl SnapshotUploads {
 
     pub(crate) fn assert_settled(&self) {
         assert!(
-            !self.pending.iter().any(PendingUpload::is_durable),
+            !self.pending.iter().any(SnapshotUpload::is_durable),
             "a durable snapshot is acknowledged at once"
         );
     }
@@ -134,7 +124,7 @@ impl SnapshotUploads {
         }
         let (state_size, checksum) = (snapshot.state_size(), snapshot.checksum());
         let base = barrier.base.filter(|_| !barrier.kind.is_savepoint());
-        let unchanged = |snapshot: &&DurableSnapshot| {
+        let unchanged = |snapshot: &&SnapshotUpload| {
             Some(snapshot.checkpoint) == base && snapshot.checksum == checksum
         };
         // An unchanged snapshot reuses the file of the base checkpoint, which is retained.
@@ -177,7 +167,7 @@ impl SnapshotUploads {
             }
             env.observe_step(CheckpointStep::Uploading, task, checkpoint);
         }
-        self.pending.push(PendingUpload {
+        self.pending.push(SnapshotUpload {
             checkpoint,
             handle,
             bytes,
@@ -203,7 +193,7 @@ impl SnapshotUploads {
 
     /// Declines the checkpoint of a file whose write failed after all retries. Nothing is deleted.
     pub(crate) fn on_file_failed(&mut self, id: FileId, env: &mut Env) {
-        let needs_file = |waiting: &PendingUpload| waiting.unconfirmed == Some(id);
+        let needs_file = |waiting: &SnapshotUpload| waiting.unconfirmed == Some(id);
         if let Some(at) = self.pending.iter().position(needs_file) {
             let checkpoint = self.pending.remove(at).checkpoint;
             self.release_memory(env);
@@ -229,16 +219,16 @@ impl SnapshotUploads {
 
     /// Acknowledges the snapshots that are durable.
     fn acknowledge(&mut self, env: &mut Env) {
-        while let Some(at) = self.pending.iter().position(PendingUpload::is_durable) {
-            let PendingUpload { checkpoint, handle, bytes, checksum, .. } = self.pending.remove(at);
+        while let Some(at) = self.pending.iter().position(SnapshotUpload::is_durable) {
+            let upload = self.pending.remove(at);
+            let (checkpoint, handle) = (upload.checkpoint, Arc::clone(&upload.handle));
             assert!(
                 handle.inline.is_some()
                     || handle.files.last().is_some_and(|file| file.replicas.count() > 0),
                 "an acknowledged snapshot names a store that has it"
             );
             if handle.inline.is_none() {
-                let handle = Arc::clone(&handle);
-                self.acknowledged.push(DurableSnapshot { checkpoint, handle, bytes, checksum });
+                self.acknowledged.push(upload);
             }
             let (generation, attempt) = (env.assignment.generation, env.assignment.attempt);
             let ack = Message::Acknowledge { checkpoint, generation, attempt, part: handle };

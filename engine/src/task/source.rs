@@ -435,7 +435,7 @@ impl Source {
         let count: u64 = ranges.clone().map(|(_, from, to)| to - from).sum();
         outbox.spend_on_tuples(count, env);
         let (mut is_full_fetch, limit) = (false, u64::from(self.fetch_limit(env)));
-        let mut cx = Emitter::new(self.task, component, None, None, outbox, env);
+        let mut cx = Emitter::new(self.task, None, None, outbox, env);
         if let Some(time) = &mut self.time
             && let Some(next) = time.on_fetch_reply(records, &self.positions, &mut cx)
         {
@@ -490,7 +490,7 @@ impl Source {
             && self.kind == SourceKind::OrderedQueue
             && !records.trimmed.is_empty()
         {
-            let mut cx = Emitter::new(self.task, component, None, None, outbox, env);
+            let mut cx = Emitter::new(self.task, None, None, outbox, env);
             time.end_skipped_partitions(&self.positions, &mut cx);
             env.flush_observations();
         }
@@ -745,9 +745,7 @@ impl Source {
     /// Ends event time, so that all windows close before the job stops.
     pub(crate) fn drain(&mut self, outbox: &mut Outbox, env: &mut Env) {
         let Some(time) = &mut self.time else { return };
-        let cluster = env.cluster;
-        let component = cluster.topology.component_of(self.task);
-        let mut cx = Emitter::new(self.task, component, None, None, outbox, env);
+        let mut cx = Emitter::new(self.task, None, None, outbox, env);
         time.drain(&self.positions, &mut cx);
         env.flush_observations();
     }
@@ -775,8 +773,7 @@ impl Source {
     pub(crate) fn repeat_ticks(&mut self, outbox: &mut Outbox, env: &mut Env) {
         self.has_failed_ticks = self.is_inactive;
         let Some(time) = self.time.as_ref().filter(|_| !self.is_inactive) else { return };
-        let component = env.component(self.task);
-        time.repeat_ticks(&mut Emitter::new(self.task, component, None, None, outbox, env));
+        time.repeat_ticks(&mut Emitter::new(self.task, None, None, outbox, env));
         env.flush_observations();
         outbox.flush_now(env);
     }

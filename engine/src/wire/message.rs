@@ -34,12 +34,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::codec::Decode;
-use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
-use stormglass_api::tuple::{Batch, Head, OpenBatch};
+use stormglass_api::ids::{Child, Root, StreamId, Tree};
+use stormglass_api::tuple::{Head, OpenBatch};
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::wire::WireProtocol;
 use stormglass_cluster::message::{Credit, Data, Message};
-use stormglass_sim::node::Lane;
 use stormglass_sim::time::Instant;
 use thrift::protocol::TType::{self, Bool, Double, I16, I32, I64, List, String as Binary, Struct};
 use thrift::protocol::{
@@ -234,15 +233,7 @@ fn read_message(from: &mut dyn TInputProtocol) -> Result<Message> {
 
 fn read_data(from: &mut dyn TInputProtocol) -> Result<Data> {
     let mut to_bolt = true;
-    let mut data = Data {
-        generation: Generation(0),
-        from: TaskId(0),
-        to: TaskId(0),
-        batch: Batch::default(),
-        barrier: None,
-        credits: Vec::new(),
-        lane: Lane(0),
-    };
+    let mut data = Data::default();
     while let Some(field) = next_field(from)? {
         match field {
             (1, I32) => data.generation.0 = from.read_i32()? as u32,
@@ -308,8 +299,7 @@ fn read_values(from: &mut dyn TInputProtocol) -> Result<Vec<Value>> {
 fn read_credits(from: &mut dyn TInputProtocol) -> Result<Vec<Credit>> {
     let mut credits = Vec::new();
     for _ in 0..read_length(from)? {
-        let mut credit =
-            Credit { generation: Generation(0), from: TaskId(0), to: TaskId(0), tuples: 0 };
+        let mut credit = Credit::default();
         from.read_struct_begin()?;
         while let Some(field) = next_field(from)? {
             match field {

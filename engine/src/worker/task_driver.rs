@@ -170,7 +170,13 @@ impl Task {
                 self.runtime.outbox.on_calls_ended();
                 self.resume(env)?;
             }
-            TaskTimer::Reads => self.runtime.retry_state_reads(env),
+            TaskTimer::Reads => {
+                if let Role::Bolt(bolt) = &mut self.runtime.role
+                    && let Some(reads) = &mut bolt.reads
+                {
+                    reads.send_queries(self.runtime.id, env);
+                }
+            }
             _ => {
                 let was_ready = self.runtime.is_ready();
                 let woken = self.recovery.on_timer(timer, &mut self.runtime, env)?;
@@ -183,7 +189,7 @@ impl Task {
     pub(crate) fn on_client_event(&mut self, event: ClientEvent<'_>, env: &mut Env) -> TaskResult {
         match &mut self.runtime.role {
             Role::Sink(sink) => {
-                if let Some(progress) = sink.on_client_event(event, env) {
+                if let Some(progress) = sink.connector().on_event(event, env) {
                     self.on_sink_progress(progress, env);
                 }
             }
@@ -240,7 +246,11 @@ impl Task {
                 source.on_poll_timer();
                 self.recovery.on_source_retry(&mut self.runtime, env);
             }
-            Role::Bolt(bolt) => bolt.retry_lookups(env),
+            Role::Bolt(bolt) => {
+                if let Some((remote, _)) = bolt.states.remote_mut() {
+                    remote.lookups.retry(env);
+                }
+            }
             Role::Sink(_) => {}
         }
         self.runtime.poll(env);
@@ -275,7 +285,7 @@ impl Task {
         bolt.armed_for = None;
         if may_execute {
             let now = (env.cx.wall_clock().nanos() / 1_000_000) as i64;
-            bolt.fire_processing_timers(now, *id, env.component(*id), outbox, env)?;
+            bolt.fire_processing_timers(now, *id, outbox, env)?;
             bolt.states.after_batch(env);
         }
         bolt.arm_timer(*id, !may_execute, env);

@@ -155,7 +155,7 @@ impl TaskRecovery for TaskCheckpointer {
                     runtime.notify_host(HostedInput::Completed(permit.checkpoint()), env)?;
                     return Ok(true);
                 };
-                sink.commit(permit.checkpoint(), env)?;
+                sink.connector().on_checkpoint_completed(permit.checkpoint(), env)?;
                 self.report_if_finished(permit.checkpoint(), runtime, env);
             }
             not_to!(barriers_task) => {}
@@ -269,7 +269,7 @@ impl TaskRecovery for TaskCheckpointer {
         }
         match &mut runtime.role {
             Role::Source(source) => source.abort(checkpoint),
-            Role::Sink(sink) => sink.on_checkpoint_aborted(checkpoint, env),
+            Role::Sink(sink) => sink.connector().on_checkpoint_aborted(checkpoint, env),
             Role::Bolt(_) => {}
         }
         if let Some(inputs) = runtime.inputs() {
@@ -311,7 +311,7 @@ impl TaskCheckpointer {
         }
         if let Role::Sink(sink) = &mut runtime.role {
             runtime.stage = RestoreStage::Recovering;
-            sink.recover(&snapshot, env);
+            sink.connector().restore(&snapshot, env);
             return true;
         }
         runtime.become_ready(permit.map(CommitPermit::checkpoint), env);
@@ -380,7 +380,7 @@ impl TaskCheckpointer {
                 bolt.states.reserve_memory(task, Some(&snapshot), env)?;
             }
             Role::Sink(sink) => {
-                awaited_precommit = sink.snapshot_state(&barrier, &mut snapshot, env)
+                awaited_precommit = sink.connector().snapshot_state(barrier, &mut snapshot, env)
             }
             Role::Source(_) => {}
         }

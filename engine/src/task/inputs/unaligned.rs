@@ -243,7 +243,7 @@ impl Inputs {
         let is_new_data = |entry: &(u64, Arc<Data>)| entry.1.generation != RESTORED && ready(entry);
         let newer = self.queue.iter().position(is_new_data).filter(|newer| *newer > at);
         let at = newer.filter(|_| env.cx.bug(bugs::IN_FLIGHT_BEHIND)).unwrap_or(at);
-        self.remove(at, env)
+        self.take(at, env).map(|(_, data)| data)
     }
 
     /// Whether any queued batch is on an unblocked channel.

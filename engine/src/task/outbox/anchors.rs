@@ -37,7 +37,7 @@ pub(crate) struct EmitOptions {
 impl Outbox {
     /// Opens an edge in the tree of a held tuple, or else in that of the current input.
     pub(crate) fn link(&mut self, number: u64, current: Root) -> Ack {
-        let (root, tree, edges) = match self.unacked.get_mut(number) {
+        let (root, tree, edges) = match self.unacked.get_mut(&number) {
             Some(held) => (held.head.root, held.head.tree, &mut held.edges),
             None => (current, self.tree, &mut self.edges),
         };

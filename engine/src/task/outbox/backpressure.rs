@@ -26,7 +26,7 @@ impl Outbox {
         barrier: Option<Barrier>,
         env: &mut Env,
     ) {
-        let (generation, from) = (self.generation, self.task);
+        let (generation, from) = (env.generation, self.task);
         let channel = &mut self.channels[at];
         let (to, lane) = (channel.to, env.data_lane(channel.to));
         if let Some(sent) = &mut self.topic_output {

@@ -91,7 +91,7 @@ impl Outbox {
         assert_eq!(self.open_batches, 0, "restored data precedes all new tuples");
         let channel = &mut self.channels[usize::from(at)];
         self.stalled_channels += u16::from(channel.queue.is_empty());
-        let (generation, lane, credits) = (self.generation, env.data_lane(to), Vec::new());
+        let (generation, lane, credits) = (env.generation, env.data_lane(to), Vec::new());
         let data = Data { generation, from, to, batch, barrier: None, credits, lane };
         channel.queue.push_back(Arc::new(data));
         true

@@ -19,7 +19,7 @@ const AVERAGE_SECONDS: f64 = 2.0;
 /// With a smaller window, a receiver would wait after each tuple.
 const MIN_TUPLES: u32 = 2;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct CreditWindow {
     pub(super) tuples: u32,
     debloater: Option<Debloater>,

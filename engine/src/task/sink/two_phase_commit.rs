@@ -10,12 +10,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::codec::Decode;
-use stormglass_api::ids::{CheckpointId, ServiceId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::{Component, Delivery, Grouping, Topology};
 use stormglass_api::value;
 use stormglass_api::value::Value;
 use stormglass_cluster::connector::BoundConnector;
-use stormglass_cluster::connector::client::{ClientEvent, ServiceClient};
+use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::output::OutputId;
 use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
@@ -42,7 +42,6 @@ const COMMIT_RETRY_DELAY: Span = Span::millis(100);
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectorSink {
     task: TaskId,
-    service: ServiceId,
     delivery: Delivery,
     writer: Box<dyn SinkWriter>,
     /// State of the restored checkpoint, until the sink is open.
@@ -64,13 +63,9 @@ pub(crate) struct ConnectorSink {
     is_retry_scheduled: bool,
 }
 
-fn new_writer(
-    task: TaskId,
-    service: ServiceId,
-    delivery: Delivery,
-    topology: &Topology,
-) -> Box<dyn SinkWriter> {
+fn new_writer(task: TaskId, delivery: Delivery, topology: &Topology) -> Box<dyn SinkWriter> {
     let setup = SinkSetup { topology, component: topology.component_of(task), delivery };
+    let service = setup.component.service.expect("each sink has a service");
     topology.service(service).connector().sink(&setup).expect("the scenario was validated")
 }
 
@@ -79,17 +74,11 @@ fn committer(writer: &mut dyn SinkWriter) -> &mut dyn SinkCommitter {
 }
 
 impl ConnectorSink {
-    pub(super) fn new(
-        task: TaskId,
-        service: ServiceId,
-        delivery: Delivery,
-        topology: &Topology,
-    ) -> Self {
+    pub(super) fn new(task: TaskId, delivery: Delivery, topology: &Topology) -> Self {
         ConnectorSink {
             task,
-            service,
             delivery,
-            writer: new_writer(task, service, delivery, topology),
+            writer: new_writer(task, delivery, topology),
             opening: Some(Vec::new()),
             sequence: 0,
             next_checkpoint: CheckpointId(1),
@@ -102,10 +91,6 @@ impl ConnectorSink {
         }
     }
 
-    fn client<'a, 'b>(&self, env: &'a mut Env<'_, 'b>) -> ServiceClient<'a, 'b> {
-        env.service_client(self.task, self.service)
-    }
-
     /// Calls the connector's code, and acts on its failure.
     fn call<T>(
         &mut self,
@@ -114,28 +99,28 @@ impl ConnectorSink {
         call: impl FnOnce(&mut dyn SinkWriter, &mut SinkContext) -> T,
     ) -> T {
         let (result, has_failed) = env.call(self.task, |env| {
-            let client = self.client(env);
+            let client = env.service_client(self.task);
             let mut cx = SinkContext { client, barrier, awaited: 0, has_failed: false };
             let result = call(&mut *self.writer, &mut cx);
             self.awaited += cx.awaited;
             (result, cx.has_failed)
         });
         if has_failed && self.opening.is_some() {
-            self.client(env).close(|_| true);
+            env.service_client(self.task).close(|_| true);
             self.schedule_retry(REOPEN_DELAY, env);
         } else if has_failed {
-            self.client(env).fail_job();
+            env.service_client(self.task).fail_job();
         }
         result
     }
 
     fn schedule_retry(&mut self, after: Span, env: &mut Env) {
         if !core::mem::replace(&mut self.is_retry_scheduled, true) {
-            self.client(env).set_timer(after, RETRY);
+            env.service_client(self.task).set_timer(after, RETRY);
         }
     }
 
-    pub(super) fn restore(&mut self, snapshot: &Snapshot, env: &mut Env) {
+    pub(crate) fn restore(&mut self, snapshot: &Snapshot, env: &mut Env) {
         let state = snapshot.operator.as_ref().map(|state| Vec::decode(state.bytes()));
         let mut restored: Vec<Committable> =
             state.map_or(Vec::new(), |state| state.expect("the snapshot has a valid checksum"));
@@ -181,7 +166,7 @@ impl ConnectorSink {
     }
 
     /// Flushes a sink without transactions. Returns the checkpoint whose flush is outstanding.
-    pub(super) fn flush(
+    pub(crate) fn flush(
         &mut self,
         checkpoint: CheckpointId,
         barrier: Option<Barrier>,
@@ -203,7 +188,7 @@ impl ConnectorSink {
 
     /// Takes the sink's snapshot. Returns the checkpoint whose flush is outstanding, which may be
     /// an aborted one.
-    pub(super) fn snapshot_state(
+    pub(crate) fn snapshot_state(
         &mut self,
         barrier: Barrier,
         snapshot: &mut Snapshot,
@@ -231,7 +216,7 @@ impl ConnectorSink {
         self.outstanding_flush()
     }
 
-    pub(super) fn on_checkpoint_completed(
+    pub(crate) fn on_checkpoint_completed(
         &mut self,
         checkpoint: CheckpointId,
         env: &mut Env,
@@ -259,7 +244,7 @@ impl ConnectorSink {
         !due.is_empty()
     }
 
-    pub(super) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
+    pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let is_aborted = |committable: &Committable| committable.checkpoint == checkpoint;
         if self.pending.iter().any(is_aborted) && env.cx.bug(bugs::ABORTED_WITH_CHECKPOINT) {
             self.pending.retain(|committable| !is_aborted(committable));
@@ -280,7 +265,7 @@ impl ConnectorSink {
 
     /// Handles an event of the client. Returns the progress that the writer has reported, if the
     /// event is such a report.
-    pub(super) fn on_event(
+    pub(crate) fn on_event(
         &mut self,
         event: ClientEvent<'_>,
         env: &mut Env,
@@ -302,7 +287,7 @@ impl ConnectorSink {
     fn on_retry_timer(&mut self, env: &mut Env) {
         self.is_retry_scheduled = false;
         if self.opening.is_some() {
-            self.writer = new_writer(self.task, self.service, self.delivery, &env.cluster.topology);
+            self.writer = new_writer(self.task, self.delivery, &env.cluster.topology);
             self.open(env);
         } else {
             self.commit(self.completed, env);

@@ -72,7 +72,7 @@ impl Source {
     ) -> Option<Arc<Records>> {
         let (task, HostedReader { connector, downloaded, .. }) = (self.task, &mut self.reader);
         let (end, fails_pending) = env.call(task, |env| {
-            let client = env.source_client(task);
+            let client = env.service_client(task);
             let mut cx = SourceContext { client, downloaded, end: None, fails_pending: false };
             call(&mut **connector, &mut cx);
             (cx.end, cx.fails_pending)

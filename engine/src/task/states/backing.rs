@@ -61,8 +61,13 @@ impl Backing {
         restored: Option<(&CompletedCheckpoint, &Snapshot)>,
         env: &mut Env,
     ) -> Self {
+        let origin = restored.map(|(completed, _)| {
+            (completed.checkpoint, completed.parts[task.index()].files.clone())
+        });
         if matches!(env.cluster.state.backend, StateBackend::Remote) {
-            let remote = Some(RemoteState::new(task, state, restored));
+            state.track_changes();
+            let is_partial = restored.is_some_and(|(_, snapshot)| snapshot.groups.is_empty());
+            let remote = Some(RemoteState::new(task, state, origin, is_partial));
             return Backing { remote, ..Backing::default() };
         }
         let incremental = env.cluster.state.incremental;
@@ -72,13 +77,7 @@ impl Backing {
         if local.is_some() || incremental {
             state.track_changes();
         }
-        let increments = incremental.then(|| {
-            let origin = restored.map(|(completed, _)| {
-                let part = &completed.parts[task.index()];
-                (completed.checkpoint, part.files.clone())
-            });
-            Increments { origin, ..Increments::default() }
-        });
+        let increments = incremental.then(|| Increments { origin, ..Increments::default() });
         let cache = env.cluster.state.cache.map(RowCache::new);
         Backing { local, increments, cache, ..Backing::default() }
     }

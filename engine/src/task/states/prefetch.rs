@@ -98,13 +98,6 @@ impl BoltTask {
             && self.inputs.find_ready(|number| self.is_ready(number), false).is_some()
     }
 
-    /// Retries row lookups at stores that could not answer.
-    pub(crate) fn retry_lookups(&mut self, env: &mut Env) {
-        if let Some((remote, _)) = self.states.remote_mut() {
-            remote.lookups.retry(env);
-        }
-    }
-
     /// Whether the row of a key must be fetched from the stores.
     pub(crate) fn needs_fetch(&self, hash: i32, key: &[Value]) -> bool {
         let (Some(remote), Some(state)) = (self.states.remote_ref(), &self.states.keyed) else {
@@ -118,15 +111,6 @@ impl TaskRuntime {
     /// Whether the task must request rows before it can execute a batch.
     pub(crate) fn needs_prefetch(&self) -> bool {
         matches!(&self.role, Role::Bolt(bolt) if bolt.needs_prefetch())
-    }
-
-    /// Resends the unanswered reads of other components' state.
-    pub(crate) fn retry_state_reads(&mut self, env: &mut Env) {
-        if let Role::Bolt(bolt) = &mut self.role
-            && let Some(reads) = &mut bolt.reads
-        {
-            reads.send_queries(self.id, env);
-        }
     }
 
     /// Requests the rows that queued batches need.

@@ -25,7 +25,7 @@ use stormglass_api::state_table::delta::Keys;
 use stormglass_api::state_table::rows::GroupedKey;
 use stormglass_api::value;
 use stormglass_cluster::message::lookup::LookupResponse;
-use stormglass_cluster::model::checkpoint::{Barrier, CompletedCheckpoint};
+use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::files::FileRef;
 use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_cluster::observation::Observation;
@@ -52,7 +52,7 @@ const MAX_EVICTIONS: usize = 1_000;
 const QUERY_PATIENCE: Span = Span::secs(10);
 
 /// Remote state backend of a task: tracks which rows are cached, dirty or requested.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RemoteState {
     task: TaskId,
     /// Keys whose rows are in memory, or that are known to have no row.
@@ -102,22 +102,6 @@ struct BatchKeys {
 }
 
 impl RemoteState {
-    /// Creates the backend of a task that starts without state or from a checkpoint. If the
-    /// restored snapshot has no key groups, the checkpoint's rows are fetched on demand.
-    pub(crate) fn new(
-        task: TaskId,
-        state: &mut KeyedState,
-        restored: Option<(&CompletedCheckpoint, &Snapshot)>,
-    ) -> Box<Self> {
-        state.track_changes();
-        let origin = restored.map(|(completed, _)| {
-            let part = &completed.parts[task.index()];
-            (completed.checkpoint, part.files.clone())
-        });
-        let is_partial = restored.is_some_and(|(_, snapshot)| snapshot.groups.is_empty());
-        RemoteState::with_origin(task, state, origin, is_partial)
-    }
-
     /// Starts again from the committed `version`, to which a stateful bolt has rolled back `state`.
     pub(crate) fn on_rolled_back(
         &self,
@@ -129,10 +113,10 @@ impl RemoteState {
         let written =
             version.and_then(|version| Some((version, uploads.files_of(version)?.to_vec())));
         let origin = written.or_else(|| self.origin.clone());
-        RemoteState::with_origin(self.task, state, origin, self.is_partial)
+        RemoteState::new(self.task, state, origin, self.is_partial)
     }
 
-    fn with_origin(
+    pub(super) fn new(
         task: TaskId,
         state: &KeyedState,
         origin: Option<(CheckpointId, Vec<FileRef>)>,
@@ -141,19 +125,12 @@ impl RemoteState {
         let files = origin.as_ref().map_or(&[][..], |(_, files)| files);
         let mut remote = RemoteState {
             task,
-            cached: BTreeMap::new(),
-            evictable: BTreeMap::new(),
-            eviction_sequence: 0,
-            reserved: BTreeMap::new(),
             is_partial,
             has_base: origin.is_some(),
-            batches: SortedMap::new(),
-            next_batch: 0,
             lookups: RowLookups::new(task, files),
             origin,
-            changes: Vec::new(),
-            recent_changes: Keys::new(),
             merges: Merges::new(task),
+            ..RemoteState::default()
         };
         let keys: Keys = state.grouped_keys().collect();
         if remote.origin.is_none() {

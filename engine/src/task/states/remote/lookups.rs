@@ -23,7 +23,7 @@ use crate::task::timer_tokens::TaskTimer;
 /// Delay before retrying a lookup that no store could answer.
 const RETRY_DELAY: Span = Span::millis(100);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RowLookups {
     task: TaskId,
     /// Files of the task's state, newest first.
@@ -53,15 +53,7 @@ struct RowLookup {
 impl RowLookups {
     pub(crate) fn new(task: TaskId, files: &[FileRef]) -> Self {
         let files = files.iter().rev().copied().collect();
-        RowLookups {
-            task,
-            files,
-            active: BTreeMap::new(),
-            queue: VecDeque::new(),
-            queued_keys: BTreeSet::new(),
-            is_retry_scheduled: false,
-            is_lost: false,
-        }
+        RowLookups { task, files, ..RowLookups::default() }
     }
 
     /// Whether lookups read exactly these files, given oldest first.

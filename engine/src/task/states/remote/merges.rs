@@ -17,7 +17,7 @@ use crate::task::restore::{DownloadStatus, FileDownload};
 use crate::task::states::key_groups::{empty_keyed_state, observe_groups};
 
 /// Queue of increments to merge with their base files.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Merges {
     task: TaskId,
     waiting: VecDeque<(Barrier, Snapshot)>,
