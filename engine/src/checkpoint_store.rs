@@ -242,7 +242,8 @@ impl Store {
         if self.fence.raise(generation, spared, cx) {
             self.abort_writes_before(generation, spared, cx);
         }
-        self.copies.abort_before(generation, &mut self.replies, cx);
+        // Other stores would reject copies of older generations. The coordinator orders them again.
+        self.copies.fail(|copy| copy.generation < generation, &mut self.replies, cx);
     }
 
     fn on_closed(&mut self, conn: ConnId, cx: &mut Cx) {
@@ -280,24 +281,25 @@ impl Store {
                 Some(RereadResult::Differs) => Err(DiskError::Io),
                 Some(RereadResult::Confirmed) | None => result,
             };
+            let is_refused =
+                !matches!(purpose, ReadPurpose::Copy(..)) && cx.rare(RareEvent::ReadRefused);
+            let data = if is_refused {
+                Err(FileReadError::Unknown)
+            } else {
+                verify_read(result, expected)
+            };
             match purpose {
                 ReadPurpose::Get(conn, get) => {
-                    let refused =
-                        cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
-                    let data = refused.unwrap_or_else(|| verify_read(result, get.checksum));
                     self.send_file(conn, &get, data, cx);
                 }
-                ReadPurpose::Rows(id, expected) => {
-                    let refused =
-                        cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
-                    let data = refused.unwrap_or_else(|| verify_read(result, expected));
+                ReadPurpose::Rows(id, _) => {
                     for (conn, lookup) in self.lookups.on_file_read(id, data, &mut self.replies, cx)
                     {
                         self.look_up(conn, lookup, cx);
                     }
                 }
                 ReadPurpose::Copy(conn, copy) => {
-                    self.on_copy_read(conn, &copy, verify_read(result, copy.file.checksum), cx);
+                    self.on_copy_read(conn, &copy, data, cx);
                 }
             }
         } else if let Some(listing) = self.listing.remove(&ticket) {

@@ -790,7 +790,7 @@ impl Worker {
             for &id in local_tasks {
                 let same = previous_tasks.iter().position(|task| task.runtime.id == id);
                 let previous = same.map(|at| previous_tasks.swap_remove(at).runtime);
-                tasks.push(Task::deploy(id, previous, deployment, env));
+                tasks.push(Task::deploy(id, previous, env));
             }
             Ok(())
         });
@@ -918,6 +918,7 @@ impl Worker {
             attempt: region.deployment.assignment.attempt,
             is_running: region.is_running,
             restored: region.deployment.restore.as_ref().map(|(_, permit)| permit.checkpoint()),
+            deployment: &region.deployment,
             locations: &region.locations,
             assignment: &region.assignment,
             frames_sent: &mut self.frames_sent,

@@ -282,7 +282,7 @@ impl Store {
                 false => self.fail_write(name, Replicas::one(index), cx),
             }
         }
-        self.copies.on_closed(conn, &mut self.replies, cx);
+        self.copies.fail(|copy| copy.conn == conn, &mut self.replies, cx);
     }
 
     /// Aborts the writes that arrived through a closed connection.

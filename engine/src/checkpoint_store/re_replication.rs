@@ -76,23 +76,7 @@ impl Copies {
         true
     }
 
-    /// Fails the copies that used a lost connection.
-    pub(super) fn on_closed(&mut self, conn: ConnId, replies: &mut Replies, cx: &mut Cx) {
-        self.fail(|copy| copy.conn == conn, replies, cx);
-    }
-
-    /// Fails the copies ordered in older generations, which other stores would reject. The
-    /// coordinator orders them again.
-    pub(super) fn abort_before(
-        &mut self,
-        generation: Generation,
-        replies: &mut Replies,
-        cx: &mut Cx,
-    ) {
-        self.fail(|copy| copy.generation < generation, replies, cx);
-    }
-
-    fn fail(
+    pub(super) fn fail(
         &mut self,
         should_fail: impl Fn(&OutgoingCopy) -> bool,
         replies: &mut Replies,

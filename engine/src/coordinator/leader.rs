@@ -406,7 +406,11 @@ impl Leader {
         let is_current = has_deployed && env.job.survivors.spared.iter().any(is_spared);
         let generation = if is_current { env.generation() } else { generation };
         if task.is_some() {
-            return self.on_worker_failed(reporter, generation, Suspicion::TaskFailed, env);
+            if generation == env.generation() && env.job.stage != Stage::Deciding {
+                self.staffing.suspect(reporter, Suspicion::TaskFailed, env);
+                self.reconcile(env);
+            }
+            return;
         }
         // After a failure tasks are cancelled, so lost connections are expected.
         let is_ending = env.job.stage == Stage::Deciding || env.metadata().has_failed();
@@ -419,20 +423,6 @@ impl Leader {
         let accused = if slots.contains_key(&peer) { peer } else { reporter };
         if let Some(slot) = slots.get_mut(&accused) {
             slot.is_reported_lost = true;
-        }
-    }
-
-    /// Handles a worker's report that it is exiting, and why.
-    fn on_worker_failed(
-        &mut self,
-        reporter: NodeId,
-        generation: Generation,
-        reason: Suspicion,
-        env: &mut Env,
-    ) {
-        if generation == env.generation() && env.job.stage != Stage::Deciding {
-            self.staffing.suspect(reporter, reason, env);
-            self.reconcile(env);
         }
     }
 

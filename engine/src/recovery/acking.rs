@@ -1,12 +1,12 @@
 //! Task half of acking and stateful bolts: sources track their records, and bolts and sinks handle
 //! checkpoint tuples.
 
-use stormglass_api::ids::{CheckpointId, Root, Tree};
+use stormglass_api::ids::{Root, Tree};
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::acking::{Ack, Offsets, OffsetsRequest};
 use stormglass_cluster::message::fetch::Records;
-use stormglass_cluster::message::{Data, Deployment, Message, not_to};
+use stormglass_cluster::message::{Data, Message, not_to};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_sim::time::Span;
 
@@ -30,8 +30,6 @@ pub mod bugs;
 pub(crate) struct AckingTask {
     /// `None` for a source.
     steps: Option<StepExecutor>,
-    restored_checkpoint: Option<CheckpointId>,
-    commits_state: bool,
     /// Fetched records that a source may emit once the offsets after them are committed.
     held_records: Option<Arc<Records>>,
 }
@@ -39,10 +37,10 @@ pub(crate) struct AckingTask {
 impl AckingTask {
     pub(crate) fn new(cluster: &Cluster, runtime: &TaskRuntime) -> Self {
         let has_inputs = !matches!(runtime.role, Role::Source(_));
-        let (topology, commits_state) = (&cluster.topology, cluster.recovery.has_stateful_bolts());
+        let topology = &cluster.topology;
         let component = topology.component_of(runtime.id);
         let steps = has_inputs.then(|| StepExecutor::new(topology, component, runtime.id));
-        AckingTask { steps, restored_checkpoint: None, commits_state, held_records: None }
+        AckingTask { steps, held_records: None }
     }
 
     /// Marks the task as ready once its state is loaded.
@@ -50,7 +48,6 @@ impl AckingTask {
         &mut self,
         snapshot: Option<&Snapshot>,
         runtime: &mut TaskRuntime,
-        deployment: &Deployment,
         env: &mut Env,
     ) {
         assert!(
@@ -58,15 +55,14 @@ impl AckingTask {
             "a source starts from offsets, not from state"
         );
         if let (Role::Bolt(bolt), Some(steps)) = (&mut runtime.role, &mut self.steps)
-            && self.commits_state
+            && env.cluster.recovery.has_stateful_bolts()
             && !bolt.states.is_empty()
         {
-            let completed = deployment.restore.as_ref().map(|(completed, _)| &**completed);
+            let completed = env.deployment.restore.as_ref().map(|(completed, _)| &**completed);
             bolt.states.init_backend(runtime.id, completed.zip(snapshot), env);
-            let version = self.restored_checkpoint;
-            steps.on_restored(&mut bolt.states, version, deployment.transaction, env);
+            steps.on_restored(&mut bolt.states, env.restored, env.deployment.transaction, env);
         }
-        runtime.become_ready(self.restored_checkpoint, env);
+        runtime.become_ready(env.restored, env);
     }
 
     /// Handles the reply with the committed offsets.
@@ -97,22 +93,20 @@ impl AckingTask {
                 }
             }
             source.seek(positions);
-            runtime.become_ready(self.restored_checkpoint, env);
+            runtime.become_ready(env.restored, env);
         }
     }
 }
 
 impl TaskRecovery for AckingTask {
     /// Requests a source's offsets or a keyed bolt's state files. Other tasks have no state.
-    fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
-        self.restored_checkpoint =
-            deployment.restore.as_ref().map(|(completed, _)| completed.checkpoint);
+    fn deploy(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         if let Role::Source(source) = &mut runtime.role {
             return match source.tracker {
                 Some(_) => runtime.become_ready(None, env),
                 None if source.shares_queue() => {
                     source.seek(Vec::new());
-                    runtime.become_ready(self.restored_checkpoint, env);
+                    runtime.become_ready(env.restored, env);
                 }
                 None => request_start_offsets(source, env),
             };
@@ -120,37 +114,31 @@ impl TaskRecovery for AckingTask {
         if let Role::Sink(sink) = &mut runtime.role {
             return sink.connector().restore(&Snapshot::default(), env);
         }
-        let restore = deployment.restore.as_ref();
+        let restore = env.deployment.restore.as_ref();
         let part = restore.map(|(completed, _)| &completed.parts[runtime.id.index()]);
         let component = env.component(runtime.id);
         match part.filter(|part| !part.files.is_empty()) {
             Some(_) if States::restores_lazily(component, env) => {
                 let snapshot = States::empty_snapshot(component);
-                let fits = self.restore(snapshot, runtime, deployment, env);
+                let fits = self.restore(snapshot, runtime, env);
                 assert!(fits, "an empty snapshot fits every task");
             }
             Some(part) => {
                 runtime.stage =
                     RestoreStage::Reading(FileDownload::begin(runtime.id, &part.files, env))
             }
-            None => self.on_state_loaded(None, runtime, deployment, env),
+            None => self.on_state_loaded(None, runtime, env),
         }
     }
 
-    fn restore(
-        &mut self,
-        snapshot: Snapshot,
-        runtime: &mut TaskRuntime,
-        deployment: &Deployment,
-        env: &mut Env,
-    ) -> bool {
+    fn restore(&mut self, snapshot: Snapshot, runtime: &mut TaskRuntime, env: &mut Env) -> bool {
         let component = env.component(runtime.id);
         let fits = match &mut runtime.role {
             Role::Bolt(bolt) => bolt.states.restore(&snapshot, component, env),
             Role::Source(_) | Role::Sink(_) => false,
         };
         if fits {
-            self.on_state_loaded(Some(&snapshot), runtime, deployment, env);
+            self.on_state_loaded(Some(&snapshot), runtime, env);
         }
         fits
     }
@@ -252,7 +240,7 @@ impl TaskRecovery for AckingTask {
     fn on_sink_progress(&mut self, step: SinkProgress, runtime: &mut TaskRuntime, env: &mut Env) {
         match (step, &mut self.steps) {
             (SinkProgress::Opened, _) if !runtime.is_ready() => {
-                runtime.become_ready(self.restored_checkpoint, env);
+                runtime.become_ready(env.restored, env);
             }
             (SinkProgress::Flushed(number), Some(steps)) => steps.on_confirmed(number, env),
             _ => {}

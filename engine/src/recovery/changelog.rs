@@ -16,10 +16,10 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
 use stormglass_cluster::cluster::Recovery;
+use stormglass_cluster::message::Data;
 use stormglass_cluster::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
-use stormglass_cluster::message::{Data, Deployment, Message};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
@@ -178,7 +178,7 @@ impl ChangelogTask {
 
 impl TaskRecovery for ChangelogTask {
     /// Subscribes, after the hand-over if the task stays here. Stateless tasks need no standby.
-    fn deploy(&mut self, runtime: &mut TaskRuntime, _: &Deployment, env: &mut Env) {
+    fn deploy(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let task = runtime.id;
         let is_replicated = env.cluster.recovery.is_active_replication();
         self.is_standby = !is_replicated && env.assignment.worker_of(task) != env.cx.me();
@@ -195,22 +195,9 @@ impl TaskRecovery for ChangelogTask {
         }
     }
 
-    /// Always fails, because this mechanism reads no checkpoint files.
-    fn restore(&mut self, _: Snapshot, _: &mut TaskRuntime, _: &Deployment, _: &mut Env) -> bool {
-        false
-    }
-
     fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
         self.collect_output(runtime, env);
         true
-    }
-
-    fn handles(&self, _: &Message, _: &TaskRuntime) -> bool {
-        false
-    }
-
-    fn on_message(&mut self, _: Message, _: &mut TaskRuntime, _: &mut Env) -> TaskResult<Woken> {
-        Ok(false)
     }
 
     fn on_topic_read(

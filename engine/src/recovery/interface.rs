@@ -9,7 +9,7 @@ use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::fetch::Records;
 use stormglass_cluster::message::topics::TopicRead;
-use stormglass_cluster::message::{Data, Deployment, Message};
+use stormglass_cluster::message::{Data, Message};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{Barrier, CheckpointKind};
 use stormglass_cluster::model::command::{ClientRequestId, Request};
@@ -41,14 +41,16 @@ pub(crate) trait CoordinatorRecovery:
 {
     fn on_generation_replaced(&mut self, _assignment: &Assignment, _: &mut CoordinatorEnv) {}
     /// Called when all tasks of a generation are running.
-    fn on_generation_started(&mut self, env: &mut CoordinatorEnv);
+    fn on_generation_started(&mut self, _: &mut CoordinatorEnv) {}
     /// Requests a checkpoint as soon as possible, because the generation is about to be replaced.
     fn request_checkpoint(&mut self, env: &mut CoordinatorEnv);
     /// Continues after the coordinator has executed a [`CoordinatorAction`].
-    fn resume(&mut self, action: CoordinatorAction, env: &mut CoordinatorEnv);
+    fn resume(&mut self, _: CoordinatorAction, _: &mut CoordinatorEnv) {}
     fn on_monitor_tick(&mut self, _: &mut CoordinatorEnv) {}
     /// Handles a message from a worker.
-    fn on_message(&mut self, message: Message, env: &mut CoordinatorEnv) -> CoordinatorAction;
+    fn on_message(&mut self, _: Message, _: &mut CoordinatorEnv) -> CoordinatorAction {
+        CoordinatorAction::Nothing
+    }
     /// Handles a timer that the mechanism has set.
     fn on_timer(&mut self, token: u64, env: &mut CoordinatorEnv) -> CoordinatorAction;
     fn open_checkpoints(&self, _: &Metadata) -> usize {
@@ -67,10 +69,12 @@ pub(crate) trait CoordinatorRecovery:
     /// Called after a replicated command was applied.
     fn on_applied(
         &mut self,
-        request: &Request,
-        applied: &ApplyResult,
-        env: &mut CoordinatorEnv,
-    ) -> CoordinatorAction;
+        _: &Request,
+        _: &ApplyResult,
+        _: &mut CoordinatorEnv,
+    ) -> CoordinatorAction {
+        CoordinatorAction::Nothing
+    }
     /// Handles an operator's savepoint request. Refuses it by default.
     fn on_savepoint_request(
         &mut self,
@@ -97,26 +101,21 @@ pub(crate) type Woken = bool;
 /// files.
 pub(crate) trait TaskRecovery: TaskRecoveryClone + fmt::Debug + Send + Sync {
     /// Starts loading the initial state of a new task, which becomes ready once the state is there.
-    fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env);
+    fn deploy(&mut self, runtime: &mut TaskRuntime, env: &mut Env);
     /// Restores the task once all files of its snapshot are read. Returns false if the snapshot
     /// does not fit the task.
-    fn restore(
-        &mut self,
-        snapshot: Snapshot,
-        runtime: &mut TaskRuntime,
-        deployment: &Deployment,
-        env: &mut Env,
-    ) -> bool;
+    fn restore(&mut self, _: Snapshot, _: &mut TaskRuntime, _: &mut Env) -> bool {
+        false
+    }
     /// Starts the task once all tasks of the generation are deployed.
     fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken;
     /// Whether a message that the coordinator broadcasts to all tasks concerns this one.
-    fn handles(&self, message: &Message, runtime: &TaskRuntime) -> bool;
-    fn on_message(
-        &mut self,
-        message: Message,
-        runtime: &mut TaskRuntime,
-        env: &mut Env,
-    ) -> TaskResult<Woken>;
+    fn handles(&self, _: &Message, _: &TaskRuntime) -> bool {
+        false
+    }
+    fn on_message(&mut self, _: Message, _: &mut TaskRuntime, _: &mut Env) -> TaskResult<Woken> {
+        Ok(false)
+    }
     /// Handles a timer that the mechanism has set.
     fn on_timer(
         &mut self,

@@ -8,12 +8,9 @@
 //!
 //! The task half is that of stateful bolts, without state versions.
 
-use stormglass_cluster::message::Message;
-use stormglass_cluster::model::command::Request;
 use stormglass_sim::time::Span;
 
 use crate::coordinator::env::{Env, TimerKind};
-use crate::coordinator::metadata::ApplyResult;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
 const REPLACE_TIMER: u64 = TimerKind::Covered.token();
@@ -23,14 +20,9 @@ const REPLACE_TIMER: u64 = TimerKind::Covered.token();
 pub(crate) struct NoCommits;
 
 impl CoordinatorRecovery for NoCommits {
-    fn on_generation_started(&mut self, _: &mut Env) {}
     /// A generation can be replaced at any time.
     fn request_checkpoint(&mut self, env: &mut Env) {
         env.set_timer(Span::ZERO, REPLACE_TIMER);
-    }
-    fn resume(&mut self, _: CoordinatorAction, _: &mut Env) {}
-    fn on_message(&mut self, _: Message, _: &mut Env) -> CoordinatorAction {
-        CoordinatorAction::Nothing
     }
     fn on_timer(&mut self, token: u64, _: &mut Env) -> CoordinatorAction {
         if token == REPLACE_TIMER {
@@ -38,8 +30,5 @@ impl CoordinatorRecovery for NoCommits {
         } else {
             CoordinatorAction::Nothing
         }
-    }
-    fn on_applied(&mut self, _: &Request, _: &ApplyResult, _: &mut Env) -> CoordinatorAction {
-        CoordinatorAction::Nothing
     }
 }

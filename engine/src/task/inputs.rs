@@ -158,6 +158,7 @@ impl Inputs {
         self.next_sequence += 1;
     }
 
+    /// Removes the batch at a queue index, and returns it with its sequence number.
     pub(crate) fn take(&mut self, at: usize, env: &mut Env) -> Option<(u64, Arc<Data>)> {
         let (number, data) = self.queue.remove(at)?;
         self.queued_bytes -= data.batch.size();

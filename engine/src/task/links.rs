@@ -9,8 +9,8 @@ use stormglass_api::topology::Component;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::client::{ClientLinks, ServiceClient};
 use stormglass_cluster::context::Cx;
-use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::message::{Deployment, Message};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::snapshot::in_flight::InFlight;
 use stormglass_cluster::observation::detail::{Detail, Spent, TimeSpent};
@@ -86,6 +86,8 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) is_running: bool,
     /// The checkpoint that the generation restores.
     pub(crate) restored: Option<CheckpointId>,
+    /// The deployment that started these tasks.
+    pub(crate) deployment: &'a Deployment,
     /// The newest assignment. A task that it has spared has an older `generation`.
     pub(crate) assignment: &'a Assignment,
     /// Location of each task, by task id minus 1.

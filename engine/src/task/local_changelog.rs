@@ -136,6 +136,7 @@ impl LocalChangelog {
     }
 }
 
+/// Reads a task's local state, with the number of transactions that it covers.
 pub(crate) fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
     let (file, lane) = (file_name(task, env), env.lane(task));
     if let Some(engine) = env.cluster.storage_engine.clone() {

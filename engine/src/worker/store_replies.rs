@@ -14,12 +14,8 @@ impl Worker {
     pub(crate) fn on_store_message(&mut self, message: Message, cx: &mut Cx) {
         match message {
             Message::GetDone(reply) => {
-                let Some((index, _)) = self.task_index(reply.task, reply.generation) else {
-                    return;
-                };
-                let deployment = self.regions[index].deployment.clone();
                 self.with_task(reply.task, reply.generation, cx, |task, env| {
-                    if !task.on_file_packet(&reply, &deployment, env) {
+                    if !task.on_file_packet(&reply, env) {
                         report_unreadable(task, env);
                     }
                     Ok(())

@@ -15,7 +15,7 @@ use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::fetch::Records;
 use stormglass_cluster::message::lookup::LookupResponse;
 use stormglass_cluster::message::store::GetDone;
-use stormglass_cluster::message::{Data, Deployment, Message};
+use stormglass_cluster::message::{Data, Message};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::AbortReason;
 use stormglass_cluster::observation::wait::Wait;
@@ -45,12 +45,7 @@ pub(crate) struct Task {
 impl Task {
     /// Creates a task of a new generation and starts its restore. `previous` is the task's runtime
     /// from an older generation, whose state it may take over.
-    pub(crate) fn deploy(
-        id: TaskId,
-        previous: Option<TaskRuntime>,
-        deployment: &Deployment,
-        env: &mut Env,
-    ) -> Self {
+    pub(crate) fn deploy(id: TaskId, previous: Option<TaskRuntime>, env: &mut Env) -> Self {
         let mut runtime = TaskRuntime::new(id, env);
         let has_state = |before: &TaskRuntime| {
             before.is_ready() || before.progress.as_ref().is_some_and(|it| it.is_handing_over)
@@ -59,19 +54,14 @@ impl Task {
             runtime.continue_from(before, env);
         }
         let mut recovery = task_recovery(env.cluster, &runtime);
-        recovery.deploy(&mut runtime, deployment, env);
+        recovery.deploy(&mut runtime, env);
         Task { runtime, recovery, is_wake_pending: false, checks: CheckSchedule::default() }
     }
 
     /// Handles a packet of a file, or the store's error. Returns false if the state to restore is
     /// unreadable.
     #[must_use]
-    pub(crate) fn on_file_packet(
-        &mut self,
-        reply: &GetDone,
-        deployment: &Deployment,
-        env: &mut Env,
-    ) -> bool {
+    pub(crate) fn on_file_packet(&mut self, reply: &GetDone, env: &mut Env) -> bool {
         let RestoreStage::Reading(download) = &mut self.runtime.stage else {
             if let Role::Bolt(_) = &self.runtime.role {
                 self.runtime.on_merge_packet(reply, env);
@@ -90,9 +80,8 @@ impl Task {
                 download.load(&files, env);
                 let files: Option<Vec<_>> = files.iter().map(Snapshot::decode).collect();
                 let snapshot = files.and_then(Snapshot::merge);
-                snapshot.is_some_and(|snapshot| {
-                    self.recovery.restore(snapshot, &mut self.runtime, deployment, env)
-                })
+                snapshot
+                    .is_some_and(|snapshot| self.recovery.restore(snapshot, &mut self.runtime, env))
             }
             DownloadStatus::Unreadable => false,
         }

@@ -12,11 +12,10 @@ use alloc::vec::Vec;
 use stormglass_api::component::hosted::HostedInput;
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::connector::sink::SinkProgress;
-use stormglass_cluster::message::{Deployment, Message, not_to};
+use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::checkpoint::{
     Barrier, BarrierAlignment, BarrierMode, CompletedCheckpoint,
 };
-use stormglass_cluster::model::permit::CommitPermit;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::model::snapshot::in_flight::InFlight;
 use stormglass_cluster::observation::detail::Detail;
@@ -60,20 +59,20 @@ struct PendingSnapshot {
 impl TaskRecovery for TaskCheckpointer {
     /// Restores the task from an inline or local snapshot if possible, and otherwise from the
     /// stores.
-    fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
-        let Some((completed, permit)) = &deployment.restore else {
-            self.initialize(Snapshot::default(), None, runtime, env);
+    fn deploy(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        let Some((completed, _)) = &env.deployment.restore else {
+            self.restore(Snapshot::default(), runtime, env);
             return;
         };
         if let Some(rescaled) = restore::rescaled_snapshot(runtime.id, completed, env) {
-            let fits = self.initialize(rescaled, Some(*permit), runtime, env);
+            let fits = self.restore(rescaled, runtime, env);
             assert!(fits, "a task's share of a savepoint has its own key groups");
             return;
         }
         self.restored_from = Some(completed.clone());
         let component = env.component(runtime.id);
         if States::restores_lazily(component, env) {
-            self.initialize(States::empty_snapshot(component), Some(*permit), runtime, env);
+            self.restore(States::empty_snapshot(component), runtime, env);
             return;
         }
         let part = &completed.parts[runtime.id.index()];
@@ -84,7 +83,7 @@ impl TaskRecovery for TaskCheckpointer {
         let can_use_local = keyed && !env.cluster.barriers.may_overtake();
         let local = || local::take_snapshot(runtime.id, completed, env);
         let snapshot = inline.or_else(|| can_use_local.then(local).flatten());
-        if !snapshot.is_some_and(|state| self.initialize(state, Some(*permit), runtime, env)) {
+        if !snapshot.is_some_and(|state| self.restore(state, runtime, env)) {
             env.cx.detail(&Detail::DownloadBegan {
                 task: runtime.id,
                 generation: env.generation,
@@ -96,15 +95,36 @@ impl TaskRecovery for TaskCheckpointer {
         }
     }
 
-    fn restore(
-        &mut self,
-        snapshot: Snapshot,
-        runtime: &mut TaskRuntime,
-        deployment: &Deployment,
-        env: &mut Env,
-    ) -> bool {
-        let permit = deployment.restore.as_ref().map(|(_, permit)| *permit);
-        self.initialize(snapshot, permit, runtime, env)
+    fn restore(&mut self, snapshot: Snapshot, runtime: &mut TaskRuntime, env: &mut Env) -> bool {
+        assert!(!runtime.is_ready(), "a task is restored once per generation");
+        let id = runtime.id;
+        match &mut runtime.role {
+            Role::Source(source) => source.restore(&snapshot, env.restored.is_some(), env),
+            Role::Bolt(bolt) => {
+                let component = env.component(id);
+                if !bolt.states.restore(&snapshot, component, env) {
+                    return false;
+                }
+                let from = self.restored_from.as_deref().map(|completed| (completed, &snapshot));
+                bolt.states.init_backend(id, from, env);
+                if bolt.states.reserve_memory(id, Some(&snapshot), env).is_err() {
+                    env.report_failed(id);
+                    env.cx.exit();
+                    return true;
+                }
+            }
+            Role::Sink(_) => {}
+        }
+        if !restore_in_flight(&snapshot, runtime, env) {
+            return false;
+        }
+        if let Role::Sink(sink) = &mut runtime.role {
+            runtime.stage = RestoreStage::Recovering;
+            sink.connector().restore(&snapshot, env);
+            return true;
+        }
+        runtime.become_ready(env.restored, env);
+        true
     }
 
     /// Resumes sending the restored in-flight data.
@@ -279,45 +299,6 @@ impl TaskRecovery for TaskCheckpointer {
 }
 
 impl TaskCheckpointer {
-    /// Initializes the task from a snapshot. Returns false if the snapshot does not fit the task.
-    fn initialize(
-        &mut self,
-        snapshot: Snapshot,
-        permit: Option<CommitPermit>,
-        runtime: &mut TaskRuntime,
-        env: &mut Env,
-    ) -> bool {
-        assert!(!runtime.is_ready(), "a task is restored once per generation");
-        let id = runtime.id;
-        match &mut runtime.role {
-            Role::Source(source) => source.restore(&snapshot, permit.is_some(), env),
-            Role::Bolt(bolt) => {
-                let component = env.component(id);
-                if !bolt.states.restore(&snapshot, component, env) {
-                    return false;
-                }
-                let from = self.restored_from.as_deref().map(|completed| (completed, &snapshot));
-                bolt.states.init_backend(id, from, env);
-                if bolt.states.reserve_memory(id, Some(&snapshot), env).is_err() {
-                    env.report_failed(id);
-                    env.cx.exit();
-                    return true;
-                }
-            }
-            Role::Sink(_) => {}
-        }
-        if !restore_in_flight(&snapshot, runtime, env) {
-            return false;
-        }
-        if let Role::Sink(sink) = &mut runtime.role {
-            runtime.stage = RestoreStage::Recovering;
-            sink.connector().restore(&snapshot, env);
-            return true;
-        }
-        runtime.become_ready(permit.map(CommitPermit::checkpoint), env);
-        true
-    }
-
     fn on_trigger(&mut self, barrier: Barrier, runtime: &mut TaskRuntime, env: &mut Env) {
         let Role::Source(source) = &mut runtime.role else { return };
         if !env.is_running || !source.is_new_checkpoint(barrier.checkpoint) {

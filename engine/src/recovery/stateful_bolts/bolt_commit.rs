@@ -41,7 +41,7 @@ pub mod versions;
 use versions::StateVersions;
 
 /// Acking and transaction state of a bolt or sink task.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct StepExecutor {
     task: TaskId,
     /// Whether the task reads from a spout, and so receives steps directly from the checkpoint
@@ -83,14 +83,7 @@ impl StepExecutor {
             task,
             follows_spout,
             expected_copies: tasks + usize::from(follows_spout),
-            arrived: SortedMap::new(),
-            last_txid: Txid(0),
-            outgoing: AckBuffer::default(),
-            timer_set: false,
-            versions: None,
-            pending_writes: VecDeque::new(),
-            write_count: 0,
-            ticks: SortedMap::new(),
+            ..StepExecutor::default()
         }
     }
 

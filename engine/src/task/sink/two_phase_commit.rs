@@ -120,6 +120,8 @@ impl ConnectorSink {
         }
     }
 
+    /// Commits the transactions in a restored checkpoint, and aborts the others of older
+    /// generations.
     pub(crate) fn restore(&mut self, snapshot: &Snapshot, env: &mut Env) {
         let state = snapshot.operator.as_ref().map(|state| Vec::decode(state.bytes()));
         let mut restored: Vec<Committable> =
@@ -244,6 +246,8 @@ impl ConnectorSink {
         !due.is_empty()
     }
 
+    /// Handles an aborted checkpoint. Its transaction stays pending, and is committed with a later
+    /// one.
     pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let is_aborted = |committable: &Committable| committable.checkpoint == checkpoint;
         if self.pending.iter().any(is_aborted) && env.cx.bug(bugs::ABORTED_WITH_CHECKPOINT) {
