@@ -107,8 +107,17 @@ impl SinkRows {
         counts
     }
 
+    fn only_appends(&self) -> bool {
+        self.changes.iter().all(|change| change.key.is_none() && change.kind.adds())
+    }
+
     /// Returns the rows of the table that the changes add up to, sorted by their values.
     pub fn table(&self) -> Vec<PublishedRow> {
+        if self.only_appends() {
+            let mut rows = Vec::from_iter(self.changes.iter().map(|change| change.row.clone()));
+            rows.sort();
+            return rows;
+        }
         let copies = |(row, times)| std::iter::repeat_n(row, usize::try_from(times).unwrap_or(0));
         self.counts().into_iter().flat_map(copies).collect()
     }
@@ -116,6 +125,9 @@ impl SinkRows {
     /// Returns the number of retractions that matched no row, because they were published again
     /// after a failure.
     pub fn unmatched_retractions(&self) -> u64 {
+        if self.only_appends() {
+            return 0;
+        }
         self.counts().values().filter(|times| **times < 0).map(|times| times.unsigned_abs()).sum()
     }
 }
