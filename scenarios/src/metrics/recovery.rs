@@ -80,11 +80,16 @@ impl FaultHistory<'_> {
         let restarts = self.restarts.iter().map(Evidence::Restart);
         let mut timeline = Vec::from_iter(restarts.chain(delays.map(Evidence::Delay)));
         timeline.cold_sort_by_key(Evidence::time);
-        let mut periods = Vec::new();
+        let mut periods: Vec<Period> = Vec::new();
         for evidence in timeline {
             let period = match evidence {
                 Evidence::Restart(restart) => self.restart_period(restart, periods.last()),
-                Evidence::Delay(delay) => self.delay_period(delay, periods.last()),
+                Evidence::Delay(delay) => {
+                    // A restart without a fault does not take over the records that waited before.
+                    let of_fault = periods.iter().rfind(|period| period.fault.is_some());
+                    let waited_in = of_fault.filter(|period| delay.waiting_since <= period.end);
+                    self.delay_period(delay, waited_in.or(periods.last()))
+                }
             };
             periods.extend(period);
             merge(&mut periods);

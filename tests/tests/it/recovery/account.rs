@@ -154,3 +154,12 @@ fn each_identity_breaks_for_its_planted_mistake() {
         }
     }
 }
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn a_planned_restart_does_not_cut_a_recovery_short() {
+    let case = include_str!("../../../cases/account/spread-during-replay.toml");
+    let outcome = prepared(case, &[]).run();
+    assert_eq!(outcome.restarts.len(), 2);
+    assert_eq!(Vec::from_iter(outcome.recoveries.iter().map(|recovery| recovery.fault)), [Some(1)]);
+}
