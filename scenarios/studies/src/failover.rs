@@ -300,7 +300,13 @@ pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<Override> {
     settings
 }
 
-/// Returns a scenario with an input of this duration, no backlog, and at most this fault.
+/// The first setting drops the old table, which would be merged with the new.
+fn replace_table(key: &str, table: TreeNode) -> [Override; 2] {
+    [Override::new(key, false), Override::new(key, table)]
+}
+
+/// Returns a scenario with an input of this duration, no backlog or operation, and at most this
+/// fault.
 ///
 /// # Errors
 /// If the scenario is invalid.
@@ -312,10 +318,11 @@ pub fn with_fault(
     let mut settings = Vec::new();
     let input = scenario.origin.document().and_then(|tree| tree.find("input"));
     if let Some(input) = input.filter(|_| scenario.input.backlog.is_some()) {
-        // The first setting drops the old table, which would be merged with the new.
         let kept = input.entries().iter().filter(|entry| entry.key != "backlog");
-        settings.push(Override::new("input", false));
-        settings.push(Override::new("input", TreeNode::table(kept.cloned().collect())));
+        settings.extend(replace_table("input", TreeNode::table(kept.cloned().collect())));
+    }
+    if !scenario.rescaled_from.is_empty() {
+        settings.extend(replace_table("rescaled-from", TreeNode::table(Vec::new())));
     }
     settings.extend(lasting(scenario, span(seconds)));
     let others = ["chaos", "operation", "submit", "thresholds"]

@@ -55,6 +55,15 @@ fn a_half_loaded_job_is_as_calculated() {
     assert!(folder.read("out/points.csv").contains("overhead"));
 }
 
+#[test]
+#[ignore = "slow: a few seconds"]
+fn a_rescale_in_the_job_does_not_change_its_plot() {
+    let folder = folder_with("plot-rescaled", HALF_LOADED);
+    let plain = json(&folder, "plot job.toml --seeds 1");
+    let rescaled = json(&folder, "plot job.toml --seeds 1 --set rescaled-from.total=2");
+    assert_eq!(plain["points"], rescaled["points"]);
+}
+
 /// Flink needs about 19 s to give up a killed worker. The sink is plain.
 #[test]
 #[ignore = "slow: a sweep"]
