@@ -50,8 +50,7 @@ fn a_short_timeline() {
 fn the_catalog() {
     let folder = Folder::new("catalog");
     let (short, all) = (folder.run(&["list"]).out, folder.run(&["list", "--all"]).out);
-    let (examples, help) = short.split_once("\n\n").unwrap();
-    assert!(all.starts_with(examples) && help.starts_with("Run one"), "{short}");
+    assert!(short.contains("  failover ") && !short.contains("  swarm-wire "), "{short}");
     insta::assert_snapshot!(all);
 }
 
