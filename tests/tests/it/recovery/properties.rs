@@ -176,8 +176,14 @@ fn printed_recovery_times(
     let against = ["--against=fault=[]".to_string(), seeds.clone()];
     let compare = command_json("compare", &file, settings, &against);
     let out = format!("--out={}", folder.join("sweep").display());
-    let shorter = 1_000 * interval - 1;
-    let vary = [format!("--vary=checkpoint.interval={interval}s,{shorter}ms"), seeds, out];
+    // The first cell is the job itself. `sweep` refuses a key that has no effect on it.
+    let scenario = setup(job, settings).unwrap().scenario;
+    let (key, own) = if scenario.recovery.takes_checkpoints() {
+        ("checkpoint.interval", Span::secs(interval))
+    } else {
+        ("cluster.heartbeat-timeout", scenario.cluster.heartbeat_timeout)
+    };
+    let vary = [format!("--vary={key}={own},{}", own - Span::millis(1)), seeds, out];
     let sweep = command_json("sweep", &file, settings, &vary);
     std::fs::remove_dir_all(&folder).unwrap();
     let median = |point: &Value| {
