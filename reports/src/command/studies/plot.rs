@@ -35,7 +35,7 @@ use crate::{files, shell};
 
 mod question;
 
-/// Number of workers above which a run takes so long that there are fewer by default.
+/// Number of workers above which the default number of seeds falls, because each run is slow.
 const MANY_WORKERS: u16 = 8;
 const DEFAULT_MTBF: Span = Span::hours(1);
 

@@ -1,4 +1,4 @@
-//! A key of size, rate, cost or time changes the run under each mechanism, or the user is told.
+//! A key of size, rate, cost or time changes the run under each mechanism, or gets a diagnostic.
 //!
 //! The keys come from their declarations. `KEYS=flow.,disk.` tries only some of them.
 
