@@ -135,13 +135,6 @@ impl Store {
         self.objects.as_ref().map_or(0, |objects| objects.admitted)
     }
 
-    /// Lets an object store admit all requests, until it restarts.
-    pub fn lift_rate_limit(&mut self) {
-        if let Some(objects) = &mut self.objects {
-            objects.settings.requests.records = u64::MAX;
-        }
-    }
-
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {

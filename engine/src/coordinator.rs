@@ -32,7 +32,6 @@ use stormglass_cluster::raft;
 use stormglass_cluster::raft::types::RaftRefusal;
 use stormglass_cluster::raft::{Entry, EntryBody, RaftSnapshot};
 use stormglass_sim::node::{Event, NodeId};
-use stormglass_sim::time::Span;
 
 use crate::coordinator::env::{Env, Job, MetadataLog};
 use crate::coordinator::leader::Leader;
@@ -79,11 +78,6 @@ impl Coordinator {
     /// The metadata that this coordinator has applied.
     pub fn metadata(&self) -> &Metadata {
         &self.log.metadata
-    }
-
-    /// Changes the timeout of later checkpoints, until this coordinator restarts.
-    pub fn set_checkpoint_timeout(&mut self, timeout: Span) {
-        Arc::make_mut(&mut self.log.cluster).checkpoint.timeout = timeout;
     }
 
     /// Raft membership according to the local log; `None` while the log is being loaded.
@@ -256,6 +250,16 @@ impl Coordinator {
             }
             ClientOperation::Placement => return,
             ClientOperation::Call(key, call) => Command::Update { key: *key, call: *call },
+            ClientOperation::Command(Command::Rebalance { workers: Some(_), executors })
+                if cx.bug(bugs::REBALANCE_KEEPS_WORKERS) =>
+            {
+                Command::Rebalance { workers: None, executors: executors.clone() }
+            }
+            ClientOperation::Command(Command::Activate { .. })
+                if cx.bug(bugs::ACTIVATION_ONLY_CONFIRMED) =>
+            {
+                return reply(client, number, Ok(true), cx);
+            }
             ClientOperation::Command(command) => command.clone(),
             ClientOperation::Transfer => {
                 let started = self.log.replica.transfer(cx).map(|()| true);

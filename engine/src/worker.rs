@@ -44,12 +44,14 @@ use crate::task::{meter, restore};
 pub mod bugs;
 mod coordinator_link;
 mod frames;
+mod health;
 mod queries;
 mod quiet;
 mod store_replies;
 mod task_driver;
 
 use frames::InboundConnection;
+use health::Health;
 use task_driver::Task;
 
 const MAIN: Lane = Lane(0);
@@ -103,6 +105,7 @@ pub struct Worker {
     load_stats: Option<LoadCounter>,
     /// State of each connection on which frames have arrived.
     inbound: SortedMap<ConnId, InboundConnection>,
+    health: Health,
 }
 
 /// Progress of the newest deployment.
@@ -160,6 +163,7 @@ impl Worker {
             stage: DeployStage::Reported,
             load_stats: None,
             inbound: SortedMap::new(),
+            health: Health::default(),
         }
     }
 
@@ -388,6 +392,19 @@ impl Worker {
                     region.links.stores.on_throttled(&request, token, cx);
                 }
             }
+            Event::Received {
+                conn,
+                message: message @ (Message::GetDone(_) | Message::LookupReply(_)),
+                ..
+            } => {
+                for region in &mut self.regions {
+                    region.links.stores.on_read_answered(conn);
+                }
+                self.on_message(message, cx);
+            }
+            Event::Disk { ticket, .. } if self.health.disk_check == Some(ticket) => {
+                self.health.disk_check = None;
+            }
             Event::Received { message, .. } | Event::Posted { message } => {
                 self.on_message(message, cx);
             }
@@ -440,6 +457,7 @@ impl Worker {
         let region = &mut self.regions[index];
         let Some(link) = region.links.find(conn) else { return };
         link.is_open = true;
+        self.health.unreachable.remove(&link.node);
         if let Some(store) = region.links.stores.index_of(conn) {
             region.links.stores.on_store_opened(store, cx);
             self.with_region(index, cx, |tasks, env| {
@@ -514,6 +532,12 @@ impl Worker {
                 self.report_load(cx);
                 self.report_restore(cx);
                 self.report_backlogs(cx);
+                if self.cluster.stores.len() > 1 {
+                    self.expire_store_requests(cx);
+                }
+                if self.cluster.control.replacement.has_blocklist {
+                    self.report_unreachable(cx);
+                }
                 self.with_tasks(cx, |tasks, env| {
                     tasks.iter_mut().try_for_each(|task| task.runtime.reserve_memory(env))
                 });
@@ -662,9 +686,6 @@ impl Worker {
         let region = &mut self.regions[index];
         if region.generation < current && core::mem::take(&mut region.is_running) {
             if region.is_spared() {
-                for task in region.tasks.iter().map(|task| task.runtime.id) {
-                    cx.detail(&Detail::SparedTaskLost { generation: region.generation, task });
-                }
                 self.report_spared_lost(self.generation(), cx);
             }
             self.register(cx);
@@ -770,11 +791,9 @@ impl Worker {
         };
         let locations = assignment.tasks.iter().map(locate).collect();
 
-        let links = Links {
-            peers,
-            stores: Stores::connect(&self.cluster, cx),
-            clients: ClientLinks::default(),
-        };
+        let mut stores = Stores::connect(&self.cluster, cx);
+        stores.timeouts.clone_from(&self.health.store_timeouts);
+        let links = Links { peers, stores, clients: ClientLinks::default() };
         self.regions.push(Region {
             assignment: assignment.clone(),
             generation: assignment.generation,
@@ -819,7 +838,11 @@ impl Worker {
         let init_time = self.cluster.control.replacement.init_time;
         if self.stage == DeployStage::Restoring && !init_time.is_zero() {
             self.stage = DeployStage::Initializing;
-            cx.set_timer(MAIN, init_time, Token::Initialized(self.generation()).pack());
+            cx.set_timer(
+                MAIN,
+                cx.work_time(init_time),
+                Token::Initialized(self.generation()).pack(),
+            );
             return;
         }
         self.stage = DeployStage::Reported;

@@ -14,6 +14,7 @@ use stormglass_harness::case_file::{self, RUNS_FOLDER};
 use stormglass_inputs::file::InputFile;
 use stormglass_inputs::records::measure;
 use stormglass_multilang::Programs;
+use stormglass_runner::case_header::CaseHeader;
 use stormglass_samples::DECODERS;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -311,8 +312,11 @@ fn read_settings(path: &Path) -> Result<Vec<Override>, Diagnostic> {
 /// If the file cannot be read, is not a case, or has an unsupported version.
 pub(crate) fn read_case(path: &Path) -> Result<Case, Diagnostic> {
     let (text, source) = (read(path)?, path.display().to_string());
-    let json = serde_json::from_str::<serde_json::Value>(&text);
-    if json.is_ok_and(|file| file.get("finding").is_some()) {
+    let keys = CaseHeader::from_json(&text).map(|(_, keys)| keys).unwrap_or_default();
+    if let Some(name) = keys.get("protocol") {
+        let problem = Diagnostic::new(&source, format!("this is a case of the protocol {name}"));
+        return Err(problem.help("give it to the program of that protocol, which has its code"));
+    } else if keys.contains_key("finding") {
         let problem =
             Diagnostic::new(&source, "this is a case of `check` or `upgrade`, not of a run");
         return Err(problem.help("use `replay` or `explain`; `check` has already shrunk its cases"));

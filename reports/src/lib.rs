@@ -54,8 +54,8 @@ pub use stormglass_topologies as topologies;
 pub use stormglass_verdict as verdict;
 
 pub use stormglass_harness::shell;
-use stormglass_harness::stderr;
 pub use stormglass_harness::text::page;
+use stormglass_harness::{report, stderr};
 use stormglass_runner::panics;
 
 pub mod cli;

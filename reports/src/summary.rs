@@ -3,22 +3,25 @@
 
 use stormglass_api::time::END;
 use stormglass_flink_host::chain::job_of;
+use stormglass_flink_rules::explanations;
 use stormglass_format::plan::PlannedOperation;
 use stormglass_format::scenario::Guarantee;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_scenarios::outcome::account::TimeUse;
 use stormglass_scenarios::outcome::{
     BOTTLENECK_PPM, Cause, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts, FaultOutcome,
-    LateRecord, Quantiles, RunOutcome, Unjudged, Verdict,
+    LateRecord, Quantiles, RunOutcome, Verdict,
 };
 use stormglass_sim::time::Span;
 use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Invariant};
 
-use crate::page::{Align, Style, Table, join_sections, labelled, labelled_list};
+use crate::page::{Align, Style, Table};
+use crate::report::{Page, PagePart, Urgency};
 use crate::text::words::{self, count, plural};
 use crate::text::{self, rows};
 
+mod assumptions;
 pub(crate) mod checkpoints;
 mod claim;
 pub mod failure;
@@ -26,7 +29,6 @@ mod json;
 mod life;
 mod recovery;
 pub(crate) mod report;
-mod script;
 pub(crate) mod script_notes;
 mod short;
 pub(crate) mod snapshot;
@@ -35,65 +37,81 @@ pub mod sparklines;
 mod tests;
 pub mod timeline;
 
-pub use recovery::{PHASE_IDS, PHASES, RESTART_COLUMNS};
+pub use recovery::{PHASE_IDS, PHASES};
 pub use report::Report;
 
-pub(crate) const COMPONENT_COLUMNS: [(&str, Align); 7] = [
-    ("name", Align::Left),
-    ("tasks", Align::Right),
-    ("executed", Align::Right),
-    ("busy", Align::Right),
-    ("back-pressure", Align::Right),
-    ("waiting", Align::Right),
-    ("wait", Align::Right),
-];
 const MAX_LATE_LISTED: usize = 3;
 /// Largest number of milliseconds that a `Span` can hold.
 const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 
 impl Report<'_> {
     pub fn page(&self) -> String {
-        if self.terminal.is_verbose() {
-            self.full_page()
-        } else {
-            self.short_page() + &self.footer()
-        }
+        let mut page = self.contents();
+        self.add_footer(&mut page);
+        page.text(self.terminal)
     }
 
     fn has_run(&self) -> bool {
         self.outcome.upgrades.last().is_none_or(|upgrade| upgrade.has_started)
     }
 
-    fn full_page(&self) -> String {
-        let has_run = self.has_run();
-        join_sections([
-            self.headline() + &self.run_line(),
-            self.broken_identities(),
-            self.last_output_section(),
-            self.loss_evidence_section(),
-            self.script_section(),
-            self.faults_section(),
-            self.operations_section(),
-            self.upgrade_section(),
-            self.submitted_section(),
-            self.restarts_section(),
-            self.recoveries_section(),
-            self.labelled_section("Throughput and latency", &self.metric_lines()),
-            self.labelled_section("Checks", &self.check_lines()),
-            if has_run { rows::preview(self) } else { String::new() },
-            if has_run { self.components_section() } else { String::new() },
-            if has_run { self.time_section() } else { String::new() },
-            if has_run { sparklines::page(self) } else { String::new() },
-            if self.show_timeline { timeline::page(self) } else { String::new() },
-            if self.outcome.violations().is_empty() { String::new() } else { failure::page(self) },
-            self.footer(),
-        ])
+    /// Returns all but the command.
+    fn contents(&self) -> Page {
+        let mut page = self.headline();
+        if self.terminal.is_verbose() || self.scenario.origin.script().is_none() {
+            page.lead.verbatim(self.run_line());
+        }
+        page.line(Urgency::Warning, "warning", self.broken_identities());
+        page.extend([self.last_output_section(), self.loss_evidence_section()]);
+        page.extend(self.upgrade_sections());
+        page.add(self.submitted_section());
+        if self.terminal.is_verbose() {
+            self.add_details(&mut page);
+        } else {
+            self.add_essentials(&mut page);
+        }
+        page.extend(self.show_timeline.then(|| timeline::section(self)));
+        page
     }
 
-    fn last_output_section(&self) -> String {
-        let Some((.., output)) = self.outcome.program_failure() else { return String::new() };
-        let text = crate::page::printable(&output.0).replace('\n', "\n  ");
-        words::unless_empty(&(self.heading("Last output of the child") + "  "), &text, "\n")
+    fn add_details(&self, page: &mut Page) {
+        page.add(failure::section(self));
+        if let Some(parsed) = self.scenario.origin.script() {
+            let title = format!("Script {}", parsed.file);
+            page.add(PagePart::of_lines(title, script_notes::lines(self.scenario)));
+        }
+        page.extend(self.statement_outputs());
+        page.extend([
+            self.faults_section(),
+            self.operations_section(),
+            self.restarts_section(),
+            self.recoveries_section(),
+            PagePart::of_text("", self.recovery_bars()),
+            PagePart::of_lines("Throughput and latency", self.metric_lines()),
+            PagePart::of_lines("Checks", self.check_lines()),
+        ]);
+        if self.has_run() {
+            page.extend(rows::preview(self));
+            page.extend([
+                self.components_section(),
+                self.time_section(),
+                sparklines::section(self),
+            ]);
+        }
+    }
+
+    /// Returns the output of statements such as `EXPLAIN`.
+    fn statement_outputs(&self) -> Vec<PagePart> {
+        let all = self.scenario.origin.script().map(|parsed| explanations(parsed.script()));
+        let parts = all.iter().flatten().map(|(statement, text)| {
+            PagePart::quoting(format!("Output of statement {statement}"), text)
+        });
+        parts.collect()
+    }
+
+    fn last_output_section(&self) -> PagePart {
+        let output = self.outcome.program_failure().map_or("", |(.., output)| &output.0);
+        PagePart::quoting("Last output of the child", output)
     }
 
     /// Returns the verdict as one sentence, with its style.
@@ -110,20 +128,28 @@ impl Report<'_> {
     fn verdict_without_engine(&self) -> (Style, String) {
         let RunOutcome { verdict, warnings, .. } = self.outcome;
         let is_upgrade_damage = |warning| matches!(warning, &Warning::UpgradeDamage { .. });
+        let violations = self.outcome.violations();
         match verdict {
             Verdict::Holds if warnings.iter().any(is_upgrade_damage) => {
                 (Style::Yellow, self.allowed_upgrade_damage())
             }
+            Verdict::Holds if let Some(claim) = self.claim_without_rows() => (Style::Yellow, claim),
             Verdict::Holds => (Style::Green, self.claim()),
-            Verdict::Broken { violations } if self.misses_thresholds() => {
+            Verdict::Broken if self.misses_thresholds() => {
                 let names = self.names();
                 let missed = violations.iter().map(|missed| names.finding(&missed.finding));
                 (Style::Red, missed.collect::<Vec<_>>().join("; "))
             }
-            Verdict::Broken { violations } if verdict.is_hazard() => {
+            Verdict::Hazard => {
                 let findings = violations.iter().map(|violation| &violation.finding);
                 let harms = findings.filter(|it| {
-                    matches!(it, Finding::UpgradeHarmed { .. } | Finding::NoCheckpoints { .. })
+                    matches!(
+                        it,
+                        Finding::UpgradeRefused { .. }
+                            | Finding::Submitted { .. }
+                            | Finding::UpgradeHarmed { .. }
+                            | Finding::NoCheckpoints { .. }
+                    )
                 });
                 let harms = harms.map(|harm| self.names().finding(harm)).collect();
                 let mut parts =
@@ -131,12 +157,12 @@ impl Report<'_> {
                 parts.extend(self.scenario.input_caveat());
                 (Style::Red, parts.join("; "))
             }
-            Verdict::Broken { violations } => {
+            Verdict::Broken => {
                 let names = violations.iter().map(|it| self.invariant_name(it.invariant()));
                 let invariants = script_notes::distinct(names);
                 // A script that fails on its own rows cannot finish.
                 let is_stuck = self.scenario.origin.script().is_some()
-                    && matches!(&violations[..], [only] if only.invariant() == Invariant::Progress);
+                    && matches!(violations, [only] if only.invariant() == Invariant::Progress);
                 match self.outcome.errors.last().filter(|_| is_stuck) {
                     Some(last) => {
                         (Style::Red, format!("progress, because the job fails: {}", last.error))
@@ -144,11 +170,10 @@ impl Report<'_> {
                     None => (Style::Red, invariants.join(", ")),
                 }
             }
-            Verdict::CouldNotJudge(Unjudged { cause: Cause::OutOfBudget, why, .. }) => {
-                (Style::Yellow, format!("out of budget: {}", self.names().unjudged_reason(why)))
-            }
-            Verdict::CouldNotJudge(unjudged) => {
-                (Style::Yellow, self.names().unjudged_reason(&unjudged.why))
+            Verdict::CouldNotJudge => {
+                let doubt = self.outcome.unjudged().expect("the verdict has a reason");
+                let prefix = if doubt.cause == Cause::OutOfBudget { "out of budget: " } else { "" };
+                (Style::Yellow, format!("{prefix}{}", self.names().doubt(doubt)))
             }
         }
     }
@@ -180,31 +205,24 @@ impl Report<'_> {
             let label = if index == 0 { "not checked" } else { "" };
             lines.push((label, format!("{}: {}", group.join(", "), names.skip_reason(why))));
         }
+        lines.extend(self.assumption_notes().into_iter().map(|(kind, text)| (kind.label(), text)));
         lines.extend(
             self.outcome.warnings.iter().map(|warning| ("warning", names.warning(warning))),
         );
         lines
     }
 
-    fn labelled_section(&self, heading: &str, lines: &[(&str, String)]) -> String {
-        self.heading(heading) + &labelled_list(lines, 2, 14, self.terminal)
-    }
-
     pub fn verdict_label(&self) -> &'static str {
-        match self.outcome.verdict {
-            Verdict::Holds => "holds",
-            Verdict::Broken { .. } if self.misses_thresholds() => "missed",
-            Verdict::Broken { .. } if self.outcome.verdict.is_hazard() => "hazard",
-            Verdict::Broken { .. } => "broken",
-            Verdict::CouldNotJudge(_) => "not judged",
-        }
+        if self.misses_thresholds() { "missed" } else { self.outcome.verdict.label() }
     }
 
-    fn headline(&self) -> String {
+    pub(crate) fn headline(&self) -> Page {
         let (style, sentence) = self.verdict_sentence();
-        let assumed = checkpoints::assumption(self.scenario, checkpoints::TURN_OFF);
-        let assumed = assumed.map(|text| self.terminal.line("assumed", &text)).unwrap_or_default();
-        self.terminal.headline(style, self.verdict_label(), &sentence) + &assumed
+        let mut page = Page::new(self.outcome.verdict.into(), self.verdict_label(), sentence);
+        page.style = style;
+        page.lead.lines(self.claim_notes());
+        page.lead.each("assumed", checkpoints::assumption(self.scenario, checkpoints::TURN_OFF));
+        page
     }
 
     fn run_line(&self) -> String {
@@ -217,19 +235,22 @@ impl Report<'_> {
         format!("{scenario}, seed {seed}{coordinators}, ended after {ended} of virtual time\n")
     }
 
-    /// Renders the evidence of permanent data loss, if that is why the run is not judged.
-    fn loss_evidence_section(&self) -> String {
+    /// Renders the evidence of permanent data loss.
+    fn loss_evidence_section(&self) -> PagePart {
         let proofs = self.outcome.unjudged().map_or(&[][..], |unjudged| &unjudged.proofs);
-        let lines = proofs.iter().zip(1..).map(|(proof, number)| {
-            labelled(&format!("{number}"), &text::describe_proof(proof), 2, 3, self.terminal)
-        });
-        words::unless_empty(&self.heading("Evidence"), &String::from_iter(lines), "")
+        let mut part = PagePart::titled("Evidence");
+        let of_fates = self.outcome.fates.rules.iter().flat_map(|fate| &fate.proofs);
+        proofs
+            .iter()
+            .chain(of_fates)
+            .for_each(|proof| part.paragraph(&text::describe_proof(proof)));
+        part
     }
 
-    pub(crate) fn faults_section(&self) -> String {
+    pub(crate) fn faults_section(&self) -> PagePart {
         let faults = &self.outcome.faults;
         if faults.is_empty() {
-            return self.heading("No faults");
+            return PagePart::of_lines("", vec![("faults", "none".into())]);
         }
         let effective = self.outcome.effective_faults();
         let heading = format!("Faults: {effective} of {} took effect", faults.len());
@@ -240,29 +261,34 @@ impl Report<'_> {
             .texts(&["effect"]);
         let mut by_time: Vec<&FaultOutcome> = faults.iter().collect();
         by_time.sort_by_key(|fault| (fault.at.is_none(), fault.at, fault.number));
-        let mut partitions = String::new();
-        for fault in by_time {
+        for fault in &by_time {
             table.styled_row(fault_row(fault));
-            if !fault.partition.is_empty() {
-                let sides = text::partition::describe(self, fault);
-                let sentence = format!("fault {} {sides}", fault.number);
-                partitions += &labelled("", &sentence, 2, 0, self.terminal);
-            }
+            let mut bands = self.outcome.recording.iter().flat_map(|history| &history.faults);
+            let band = bands.find(|band| band.fault == fault.number);
+            table.times.push(fault.at.map(|at| [at, band.map_or(at, |band| band.until)]));
         }
-        self.table_section(&heading, &table) + &partitions
+        let mut part = PagePart::of_table(heading, table);
+        for fault in by_time.iter().filter(|fault| !fault.partition.is_empty()) {
+            part.paragraph(&format!(
+                "fault {} {}",
+                fault.number,
+                text::partition::describe(self, fault)
+            ));
+        }
+        part
     }
 
     /// Renders the operations that the cluster's operator requested.
-    pub(crate) fn operations_section(&self) -> String {
+    pub(crate) fn operations_section(&self) -> PagePart {
         let operations = &self.outcome.plan.operations;
         let mut table = Table::new(&[("at", Align::Right), ("operation", Align::Left)]);
         for PlannedOperation { at, operation, .. } in operations {
             table.row([words::instant(*at), operation.describe()]);
         }
-        self.table_section(&format!("Operations: {}", operations.len()), &table)
+        PagePart::of_table(format!("Operations: {}", operations.len()), table)
     }
 
-    fn submitted_section(&self) -> String {
+    fn submitted_section(&self) -> PagePart {
         let mut table = Table::default()
             .numbers(&["at"])
             .texts(&["topology"])
@@ -279,29 +305,26 @@ impl Report<'_> {
                 job.verdict.clone(),
             ]);
         }
-        self.table_section("Submitted topologies", &table)
+        PagePart::of_table("Submitted topologies", table)
     }
 
     /// Renders the load of each component, if there is a bottleneck or notable back-pressure.
-    fn components_section(&self) -> String {
+    fn components_section(&self) -> PagePart {
         let components = &self.outcome.components;
         let is_back_pressured =
             |facts: &ComponentFacts| facts.all.back_pressured >= BOTTLENECK_PPM / 10;
         if self.outcome.bottleneck().is_none() && !components.iter().any(is_back_pressured) {
-            return String::new();
+            return PagePart::default();
         }
-        let mut table = Table::new(&COMPONENT_COLUMNS);
-        for row in self.component_rows() {
-            table.row(row);
-        }
-        self.table_section("Components", &table)
+        PagePart::of_table("Components", self.components())
     }
 
-    /// Returns one row per component, with the columns of [`COMPONENT_COLUMNS`].
-    pub(crate) fn component_rows(&self) -> Vec<[String; 7]> {
+    pub(crate) fn components(&self) -> Table {
+        let numbers = ["tasks", "executed", "busy", "back-pressure", "waiting", "wait"];
+        let mut table = Table::default().texts(&["name"]).numbers(&numbers);
         let share = |ppm: u64| words::percent(ppm.min(1_000_000), 1_000_000);
-        let row = |component: &ComponentFacts| {
-            [
+        for component in &self.outcome.components {
+            table.row([
                 component.component.clone(),
                 component.tasks.to_string(),
                 count(component.all.executed),
@@ -309,9 +332,9 @@ impl Report<'_> {
                 share(component.all.back_pressured),
                 count(component.all.waiting),
                 words::span(component.all.wait),
-            ]
-        };
-        self.outcome.components.iter().map(row).collect()
+            ]);
+        }
+        table
     }
 
     fn backlog(&self) -> Option<String> {
@@ -480,7 +503,7 @@ impl Report<'_> {
         }
     }
 
-    fn time_section(&self) -> String {
+    fn time_section(&self) -> PagePart {
         let time = &self.outcome.time;
         let uses = ["new work", "repeated", "snapshots", "waiting", "down", "idle"];
         let mut table = Table::default().texts(&["name"]).numbers(&uses).numbers(&["overhead"]);
@@ -491,18 +514,15 @@ impl Report<'_> {
             table.row([facts.component.clone()].into_iter().chain(cells));
         }
         let (from, until) = (words::instant(time.from), words::instant(time.until));
-        self.table_section(&format!("Time of tasks, from {from} to {until}"), &table)
+        PagePart::of_table(format!("Time of tasks, from {from} to {until}"), table)
     }
 
     fn broken_identities(&self) -> String {
         let names =
             Vec::from_iter(self.outcome.broken_identities.keys().map(|broken| broken.name()));
-        if names.is_empty() {
-            return String::new();
-        }
         let text =
-            "measurements of this run disagree, which is a bug of Stormglass, not of the job";
-        self.terminal.line("warning", &format!("{text}: {}", names.join(", ")))
+            "measurements of this run disagree, which is a bug of Stormglass, not of the job: ";
+        words::unless_empty(text, &names.join(", "), "")
     }
 
     fn published(&self) -> String {
@@ -558,21 +578,22 @@ impl Report<'_> {
         }
     }
 
-    /// Renders the digest, the seed, and the command that repeats the run.
-    pub(crate) fn footer(&self) -> String {
-        let label = if self.outcome.violations().is_empty() { "rerun" } else { "replay" };
-        if !self.terminal.is_verbose() {
-            return self.terminal.rerun(label, self.rerun_command);
+    /// Returns the digest and the seed, for a verbose report.
+    pub(crate) fn identity(&self) -> PagePart {
+        let mut part = PagePart::default();
+        if self.terminal.is_verbose() {
+            part.line("digest", self.outcome.digest.to_string());
+            part.line("seed", self.outcome.seed.to_string());
         }
-        let mut out = labelled("digest", &self.outcome.digest.to_string(), 0, 8, self.terminal);
-        out.push_str(&labelled("seed", &self.outcome.seed.to_string(), 0, 8, self.terminal));
-        // The command is not wrapped, so that it can be copied.
-        out + &self.terminal.styled(Style::Dim, &format!("{label:<8}")) + self.rerun_command + "\n"
+        part
     }
-}
 
-fn is_damage(warning: &Warning) -> bool {
-    matches!(warning, Warning::RowsTolerated { lost, changed, .. } if lost + changed > 0)
+    /// Adds the identity of the run, and the command that repeats it.
+    pub(crate) fn add_footer(&self, page: &mut Page) {
+        page.add(self.identity());
+        let label = if self.outcome.violations().is_empty() { "rerun" } else { "replay" };
+        page.rerun = Some((label, self.rerun_command.into()));
+    }
 }
 
 fn fault_row(fault: &FaultOutcome) -> [(String, Style); 6] {

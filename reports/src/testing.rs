@@ -38,7 +38,7 @@ use stormglass_studies::failure::case::Case;
 use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
 
-use crate::command::result::{CommandResult, exit_status};
+use crate::command::result::CommandResult;
 use crate::command::{case_setup, run_arguments};
 use crate::export::OutputArgs;
 use crate::files::{self, Files};
@@ -170,11 +170,11 @@ impl Simulation {
                 }
             }
             match outcome.verdict {
-                Verdict::Broken { .. } => {
+                Verdict::Broken | Verdict::Hazard => {
                     panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
                 }
                 Verdict::Holds => any_judged = true,
-                Verdict::CouldNotJudge(_) => {
+                Verdict::CouldNotJudge => {
                     unjudged_message = format!("no seed was judged\n\n{page}")
                 }
             }
@@ -208,8 +208,8 @@ impl Simulation {
         report.terminal = Terminal::NONE;
         report.show_timeline = true;
         report.shrunk = case.shrunk;
-        let page = format!("{}page    {}\n", report.page(), html.display());
-        let mut result = CommandResult::new(page, exit_status(&outcome.verdict));
+        let page = format!("{}page     {}\n", report.page(), html.display());
+        let mut result = CommandResult::new(page, outcome.verdict.into());
         outputs.finish(&report, files, &mut result);
         let page = result.text + &result.notes;
         let warnings = report.names().warnings(&outcome);
@@ -235,7 +235,7 @@ impl Simulation {
         };
         let mut report = Report::of_run(&setup, &outcome, &rerun_command);
         report.terminal = Terminal::NONE;
-        let panic = panic.map_or(String::new(), |panic| format!("panic   {}\n", panic.location));
+        let panic = panic.map_or(String::new(), |panic| format!("panic    {}\n", panic.location));
         let page = report.page() + &panic;
         let warnings = report.names().warnings(&outcome);
         let story = snapshot::story(&report);

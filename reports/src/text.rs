@@ -7,7 +7,9 @@ use stormglass_studies::failure::regression::RegressionResult;
 
 use crate::text::words::Names;
 
+pub(crate) mod difference;
 pub mod facts;
+pub(crate) mod fates;
 mod finding;
 pub mod json;
 pub(crate) mod lives;
@@ -23,7 +25,6 @@ pub mod words;
 
 pub use topic::describe_topic;
 pub use unjudged::describe_proof;
-pub(crate) use unjudged::removed_records;
 
 pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
     match result {
@@ -50,7 +51,7 @@ pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
             format!("not reached: {}", missing.join("; "))
         }
         RegressionResult::Inconclusive { reason: why } => {
-            format!("not judged: {}", names.unjudged_reason(why))
+            format!("not judged: {}", names.doubt(why))
         }
     }
 }

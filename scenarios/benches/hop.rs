@@ -65,7 +65,7 @@ fn setup(name: &str, settings: &[&str], without_faults: bool) -> Setup {
 
 fn run_checked(setup: &Setup) -> RunOutcome {
     let outcome = setup.clone().run();
-    assert!(outcome.verdict.name() == "holds", "{:?}", outcome.verdict);
+    assert!(outcome.verdict.name() == "holds", "{:?}", outcome.findings);
     outcome
 }
 

@@ -122,7 +122,7 @@ fn measure(backend: StateBackend, incremental: bool) -> (u64, u64, Span) {
     let mut written = written.split_off(half);
     written.sort_unstable();
     let outcome = run.finish();
-    assert!(outcome.verdict.name() == "holds", "{:?}", outcome.verdict);
+    assert!(outcome.verdict.name() == "holds", "{:?}", outcome.findings);
     (state_bytes, written[written.len() / 2], outcome.checkpoints.duration.p50)
 }
 

@@ -26,7 +26,7 @@ use stormglass_format::plan::PlannedAction;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::expectations::Expectations;
 
@@ -44,6 +44,7 @@ use crate::checkers::control_plane::{
 };
 use crate::checkers::data_plane::{late_tuples, nonces, queryable_state, skipped_records, stall};
 use crate::checkers::whole_input::{RunEnd, WholeInputCheck};
+use crate::outcome::fates::{Fate, FateRule};
 use crate::outcome::{ErrorFacts, LateRecord, Unjudged, Why};
 
 pub mod checker;
@@ -68,7 +69,7 @@ use delivery_guarantee::mechanism::StoredRows;
 use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::expected_outputs::SinkOutput;
 use stormglass_verdict::finding::{Finding, Subject, Violation, Witness};
-use stormglass_verdict::pending::{Pending, UnfinishedRun};
+use stormglass_verdict::pending::{Obstacle, Pending, UnfinishedRun};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 use succession::Succession;
 
@@ -213,8 +214,6 @@ pub(crate) struct Checkers {
     standstill: Option<UnfinishedRun>,
     /// Proof that the input kept the run from finishing, if any.
     input_excuse: Option<Unjudged>,
-    /// Reason why the job's own settings keep it from reading all of its input.
-    pub(crate) input_blocked: Option<Why>,
 }
 
 impl Checkers {
@@ -231,7 +230,6 @@ impl Checkers {
             defers_commits: false,
             standstill: None,
             input_excuse: None,
-            input_blocked: None,
         }
     }
 
@@ -246,7 +244,8 @@ impl Checkers {
         // The replays of the earlier deployment are unknown.
         self.whole_input.exact = None;
         if snapshot.stems_from_offsets() {
-            self.whole_input.on_start_from_offsets(log);
+            // These offsets refer to the compacted log.
+            self.whole_input.uncompacted = None;
         }
         self.common.databases.inherit(log, snapshot.positions());
     }
@@ -450,8 +449,9 @@ impl Checkers {
     /// Checks the final rows of a service, as it would return them after a restart, or records why
     /// there are none.
     pub(crate) fn on_final_rows(&mut self, service: &str, rows: Result<StoredRows, Skipped>) {
-        let result =
-            rows.and_then(|rows| self.recovery.check_final_rows(&rows, &mut self.findings));
+        let result = rows.and_then(|rows| {
+            self.recovery.barriers_mut().check_final_rows(&rows, &mut self.findings)
+        });
         self.findings
             .checks
             .push(CheckFacts::new(CheckKind::FinalRows, result).with_subject(service));
@@ -487,7 +487,7 @@ impl Checkers {
             self.findings.record_check(CheckKind::AfterLastCommit, Err(Skipped::Unfinished));
         }
         self.audit.finish(&mut self.findings);
-        let undecided = self.common.undecided().map(|_| Skipped::Undecided);
+        let undecided = self.common.undecided().map(|_| Skipped::AlreadyDecided);
         self.findings.record_check(CheckKind::Cluster, undecided.map_or(Ok(()), Err));
     }
 
@@ -498,11 +498,6 @@ impl Checkers {
         self.whole_input.finish(&*self.recovery, &self.audit, late, end, &mut self.findings);
     }
 
-    /// Follows a change of the coordinators' checkpoint timeout.
-    pub(crate) fn set_checkpoint_timeout(&mut self, timeout: Span) {
-        self.common.schedule.set_timeout(timeout);
-    }
-
     /// Returns the checks that ran and those that were skipped.
     pub(crate) fn checks(&self) -> Vec<CheckFacts> {
         if !self.findings.checks.is_empty() {
@@ -510,7 +505,7 @@ impl Checkers {
         }
         use CheckKind::{Cluster, NoDuplicate, NoLoss, Outputs, State, WholeInput};
         let checks = [NoLoss, NoDuplicate, State, Outputs, WholeInput, Cluster].into_iter();
-        checks.map(|check| CheckFacts::new(check, Err(Skipped::CutShort))).collect()
+        checks.map(|check| CheckFacts::new(check, Err(Skipped::AlreadyDecided))).collect()
     }
 
     /// Returns the records that arrived too late for a bolt, and the number of distinct ones.
@@ -555,6 +550,19 @@ impl Checkers {
         self.common.activity.killed_at()
     }
 
+    /// Returns the fates of the data that is provably gone.
+    pub(crate) fn destroyed_data(&self) -> Vec<Fate> {
+        let mut fates = self.recovery.destroyed_data();
+        if let Some(fate) = fates.iter_mut().rfind(|it| it.rule == FateRule::DestroyedCheckpoint) {
+            fate.proofs = self.common.data_loss.for_checkpoints();
+        }
+        let committed = |partition| self.recovery.committed_offset(partition);
+        fates.extend(
+            self.common.poison_input.dropped_records(committed).filter(|_| !self.is_complete()),
+        );
+        fates
+    }
+
     /// Returns the records that queues have removed, so that their spouts cannot read them.
     pub(crate) fn removed_records(&self) -> BTreeSet<Root> {
         let spouts = self.dataflow.topology.spouts();
@@ -597,22 +605,20 @@ impl Checkers {
 
     /// Handles a run that did not finish within `phases.lull`. Reports a violation unless the
     /// standstill has a legitimate cause.
-    pub(crate) fn on_standstill(&mut self, standstill: UnfinishedRun) {
-        if self.aborted_at().is_some() {
-            return;
-        }
-        if self.common.activity.is_inactive() {
-            self.standstill = Some(standstill);
-            return;
+    pub(crate) fn on_standstill(&mut self, mut standstill: UnfinishedRun) {
+        if self.common.activity.is_inactive() && standstill.pending != Pending::Stop {
+            standstill.obstacle = Some(Obstacle::Inactive);
         }
         // Progress is impossible without a checkpoint to restore, a quorum of coordinators, or
         // usable input.
         let input = &self.common.poison_input;
         self.input_excuse = input
-            .proof(|partition| self.recovery.committed_offset(partition))
+            .dropped_records(|partition| self.recovery.committed_offset(partition))
+            .map(|_| Unjudged::out_of_budget(Why::Unfinished { what: standstill }, Vec::new()))
+            .or_else(|| input.proof())
             .or_else(|| input.replay_proof(self.findings.now));
         let proof = self.common.data_loss.for_unfinished_run(&standstill).cloned();
-        if let Some(LossProof::Quorum { .. }) = proof {
+        if let Some(LossProof::Quorum { .. } | LossProof::Core { .. }) = proof {
             self.recovery.on_abandoned(self.findings.now, self.findings.now);
         }
         if proof.is_some() || self.recovery.is_state_lost() || self.input_excuse.is_some() {
@@ -630,24 +636,19 @@ impl Checkers {
 
     /// Returns the reason why the run has no verdict although no violation was found.
     pub(crate) fn unjudged(&self) -> Option<Unjudged> {
-        if let Some(why) = self.common.undecided().or(self.input_blocked.as_ref()) {
+        if let Some(why) = self.common.undecided() {
             return Some(Unjudged::undecided(why.clone()));
         }
         if let Some((_, why)) = self.failure().filter(|_| !self.defers_commits) {
             return Some(Unjudged::job_failed(why.clone()));
         }
-        if self.standstill.is_some() && self.common.activity.is_inactive() {
-            return Some(Unjudged::undecided(Why::LeftInactive));
-        }
         let proofs = &self.common.data_loss;
-        if let Some(why) = self.recovery.lost_checkpoints() {
-            return Some(Unjudged::out_of_budget(why.clone(), proofs.for_checkpoints()));
-        }
-        let loss = self.standstill.and_then(|what| {
-            Some((Why::Unfinished { what }, proofs.for_unfinished_run(&what)?.clone()))
-        });
-        let first = loss.or_else(|| self.recovery.lost_outputs());
-        let loss = first.map(|(why, proof)| Unjudged::out_of_budget(why, vec![proof]));
-        loss.or_else(|| self.input_excuse.clone())
+        let what = self.standstill?;
+        let proofs = match proofs.for_unfinished_run(&what) {
+            _ if self.recovery.is_state_lost() => proofs.for_checkpoints(),
+            Some(proof) => vec![proof.clone()],
+            None => return self.input_excuse.clone(),
+        };
+        Some(Unjudged::out_of_budget(Why::Unfinished { what }, proofs))
     }
 }

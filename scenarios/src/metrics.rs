@@ -341,13 +341,19 @@ impl Metrics {
         now: Instant,
         task: TaskId,
         first: Root,
-        records: u64,
+        mut records: u64,
         is_current: bool,
     ) {
-        self.records_read += records;
         self.reading_at.get_or_insert(now);
         let index = self.offset_index(task, first);
         let next = first.offset() + records;
+        if self.account.mechanism == RecoveryMechanism::ActiveReplication {
+            // Of the copies of a task, only the one that is ahead counts.
+            let ahead = self.positions[index].min(self.max_offsets[index]);
+            records = records.min(next.saturating_sub(ahead));
+        }
+        self.records_read += records;
+        self.first_outputs.on_read(first.partition(), next);
         if let Some(recorder) = &mut self.recorder {
             let new = next.saturating_sub(self.max_offsets[index]).min(records);
             recorder.on_read(now, new, records - new);
@@ -489,6 +495,7 @@ impl Metrics {
                 for reason in std::mem::take(&mut self.suspicions) {
                     *self.restarted.entry(reason).or_default() += 1;
                 }
+                self.first_outputs.on_restart();
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
                 match restore.and_then(|checkpoint| self.retained.get(checkpoint)) {
@@ -592,7 +599,7 @@ impl Metrics {
 
     /// Continues the measurements of the deployment before.
     pub(crate) fn succeed(&mut self, old: Metrics, now: Instant) {
-        self.account.period.min = self.account.period.min.max(now);
+        self.account.succeed(&old.account, now);
         self.after_upgrade.iter_mut().for_each(|catch_up| catch_up.start_at(now));
         let (furthest, partitions) = (Vec::from_iter(old.furthest_offsets()), self.arrived.len());
         for (spout, offsets) in
@@ -611,7 +618,7 @@ impl Metrics {
             }
         }
         self.initial_offset_sum = self.start_offsets.iter().sum();
-        self.leaders.terms = old.leaders.terms;
+        (self.leaders, self.detection) = (old.leaders.totals(), old.detection.without_workers());
         (self.records_read, self.hops) = (old.records_read, old.hops);
         (self.last_new_read, self.refused) = (old.last_new_read, old.refused);
         (self.latency, self.max_lag, self.catch_up) = (old.latency, old.max_lag, old.catch_up);
@@ -730,13 +737,9 @@ impl Metrics {
         }
     }
 
-    /// Whether a checkpoint was aborted for this reason since the last one completed.
-    pub(crate) fn has_aborted(&self, reason: AbortReason) -> bool {
-        self.aborted.contains_key(&reason)
-    }
-
-    pub(crate) fn has_expired_checkpoints(&self) -> bool {
-        self.checkpoints.aborted.contains_key(&AbortReason::Expired)
+    /// Returns the number of restarts for this reason since the last checkpoint completed.
+    pub(crate) fn restarts_for(&self, reason: Suspicion) -> u64 {
+        self.restarted.get(&reason).copied().unwrap_or(0)
     }
 
     pub(crate) fn checkpoint_facts(&self) -> CheckpointFacts {

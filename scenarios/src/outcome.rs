@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
-use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
+use stormglass_api::ids::{ComponentId, Root, TaskId};
 use stormglass_audit::hard_input::HardInputCounts;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_cluster::raft::Term;
@@ -23,20 +23,23 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::causality::CausalLog;
-use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::finding::{
-    Finding, FindingTopology, Invariant, Subject, UserText, Violation, Witness, named,
+    Finding, FindingTopology, Invariant, Subject, UserText, Witness, named,
 };
 use stormglass_verdict::pending::UnfinishedRun;
 
 use crate::outcome::account::{Identity, TimeAccount};
+use crate::outcome::assumptions::Assumed;
 use crate::outcome::recording::RunHistory;
 use crate::outcome::results::{Deviation, ResultFacts};
 use crate::outcome::rows::SinkRows;
 use crate::trace::Trace;
 
 pub mod account;
+pub mod assumptions;
 pub mod audit;
+pub mod fates;
+mod findings;
 mod no_checkpoints;
 pub(crate) mod overload;
 pub mod recording;
@@ -46,8 +49,10 @@ pub mod rows;
 mod thresholds;
 mod upgrade;
 
-pub use overload::Shortfall;
+pub use findings::Findings;
+pub use overload::{Overload, Shortfall};
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
+pub use stormglass_runner::verdict::Verdict;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use upgrade::{UpgradeEffect, UpgradeFacts, UpgradedState};
 
@@ -72,6 +77,8 @@ pub struct RunOutcome {
     /// The verdict. `reports` adds it to the JSON, with its messages.
     #[serde(skip)]
     pub verdict: Verdict,
+    #[serde(skip)]
+    pub findings: Findings,
     /// The checks that ran, and those that did not. `reports` adds them and the warnings to JSON.
     #[serde(skip)]
     pub checks: Vec<CheckFacts>,
@@ -83,6 +90,10 @@ pub struct RunOutcome {
     #[serde(rename = "ended_ns", serialize_with = "instant")]
     pub ended: Instant,
     pub input: InputFacts,
+    pub fates: fates::Fates,
+    /// The parts of the job that were not tested.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub assumptions: Vec<Assumed>,
     /// The topic that the input comes from, if another scenario publishes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<TopicFacts>,
@@ -188,6 +199,9 @@ pub struct TopicFacts {
     pub verdict: String,
     /// Whether the invariants of the upstream run held.
     pub held: bool,
+    /// The findings of the upstream run.
+    #[serde(skip)]
+    pub findings: Findings,
     /// The dialogues with its child processes.
     #[serde(skip)]
     pub children: ChildJournal,
@@ -229,25 +243,41 @@ pub struct SubmittedFacts {
     pub verdict: String,
 }
 
-#[derive(Clone, Debug, PartialEq)]
-pub enum Verdict {
-    /// Every invariant held.
-    Holds,
-    /// At least one invariant was broken; the first one found comes first.
-    Broken {
-        violations: Vec<Violation>,
-    },
-    CouldNotJudge(Unjudged),
+/// An error of a spout, bolt or sink, with the input that causes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CodeFailure {
+    pub component: ComponentId,
+    pub error: UserText,
+    /// The record and the beginning of its text, if one record is to blame.
+    pub record: Option<(Root, UserText)>,
+    /// Whether the error needs a record that comes twice.
+    pub needs_replay: bool,
+    /// The last output, if the code runs in a child process.
+    pub child_output: Option<UserText>,
+}
+
+impl CodeFailure {
+    pub fn new(component: ComponentId, error: UserText) -> CodeFailure {
+        CodeFailure { component, error, record: None, needs_replay: false, child_output: None }
+    }
+}
+
+impl From<CodeFailure> for Why {
+    fn from(failure: CodeFailure) -> Why {
+        Why::CodeFails { failure: Box::new(failure) }
+    }
 }
 
 /// The reason why a run is not judged, with evidence.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unjudged {
     /// Category of the reason, by which campaigns count.
     pub cause: Cause,
     pub why: Why,
     /// Proofs of permanent data loss, if that is the reason.
     pub proofs: Vec<LossProof>,
+    /// The upstream, earlier or submitted job that the reason is about.
+    pub job: Option<Box<FindingTopology>>,
 }
 
 named! {
@@ -260,53 +290,11 @@ named! {
     Unaudited { sink: Name, reason: Name }:
         "the result in {sink} could not be audited ({reason}); `--allow unaudited:{sink}` accepts \
         that",
-    /// No sink of a script has published a row.
-    NoRows { records: u64, sink: Name }:
-        "no sink got a row from {records:record}; check the formats, the filters and the \
-        watermarks, or expect that with `--set expected-rows.{sink}=none`",
-    /// No sink has a row, and the first window in processing time has not closed.
-    WindowStillOpen { window: Span }:
-        "no sink got a row, because the run ended before a window of {window} in processing time \
-        closed; shorten the window, or slow the input down with `--set topics.TABLE.rate=N/h`",
     /// The operations of clients on a register have too many possible orders.
     TooManyOrders { register: u16, operations: u64 }:
         "{operations:operation} on register {register} have too many possible orders to check",
-    /// The newest checkpoint was destroyed in every store and an older one was restored, so outputs
-    /// became visible twice.
-    CheckpointDestroyed { gone: CheckpointId, restored: CheckpointId }:
-        "faults destroyed checkpoint {gone:#} in every store; the job restored checkpoint \
-        {restored:#}, and published the outputs of checkpoint {gone:#} twice",
-    /// The job fell back to a checkpoint whose later input a queue has removed.
-    AcknowledgedInputLost { gone: CheckpointId, restored: CheckpointId }:
-        "faults destroyed checkpoint {gone:#} in every store; the job restored checkpoint \
-        {restored:#}, but its queue no longer has the records of checkpoint {gone:#}",
-    /// Every retained checkpoint was destroyed in every store.
-    AllCheckpointsDestroyed:
-        "faults destroyed every retained checkpoint in every store",
-    /// The backlog grows even without faults. Rates are in thousandths of records per second.
-    Overloaded { most: u64, arrive: u64, bottleneck: Option<Bottleneck> }:
-        "more work than the cluster can do: even without faults the job manages about \
-        {most:milli} of {arrive:milli} records/s{bottleneck:; the bottleneck is *|}",
-    /// The work exceeds a timeout even without faults.
-    TimeoutsTooShort { bottleneck: Bottleneck }:
-        "more work than the cluster can do: even without faults the job needs longer timeouts, \
-        such as `checkpoint.timeout` or `acking.message-timeout`; the bottleneck is {bottleneck}",
-    /// Deployments time out after a failover, as they do without faults on the remaining workers.
-    NeedsAllWorkers { bottleneck: Bottleneck }:
-        "more work than the cluster can do: with one worker fewer the job needs a longer \
-        `cluster.deploy-timeout`, even without faults; the bottleneck is {bottleneck}",
-    /// Commits of replayed tuples expire, until the object store admits all requests.
-    ReplaysThrottled:
-        "the store admits too few requests to commit a replay in time, and the job finishes once \
-        it admits all; raise `store.objects.requests` or `acking.message-timeout`",
-    /// Checkpoints expire while the tasks work off a backlog, until they get more time.
-    BacklogTooLarge:
-        "checkpoints expire while the job works off its backlog, and it finishes once they may \
-        take longer; raise `checkpoint.timeout`",
-    /// No checkpoint completes, because a snapshot is too large for the coordinators' memory.
-    StateTooLarge { most: u64 }:
-        "no checkpoint completes: a task has more than {most:byte} of state, which is the maximum \
-        of `state.backend = \"memory\"`; use \"file\"",
+    /// The job has more work than it can do within its limits.
+    Overloaded { what: Box<Overload> },
     /// The run has more events than its limit; `task` was running then.
     EventLimit { limit: u64, task: Option<TaskId> }:
         "the run reached its limit of {limit:event}{task: while * was running|}; look for a loop \
@@ -317,81 +305,25 @@ named! {
         for state or output that grows faster than the input, or raise `limits.memory`",
     /// The run did not finish, and could not have finished.
     Unfinished { what: UnfinishedRun },
-    /// Outputs of completed checkpoints were destroyed with the receiver's log.
-    OutputsDestroyed { outputs: u64 }:
-        "{outputs:output} of completed checkpoints were only in a log that a fault destroyed",
-    /// Outputs expired in an outage that the scenario assumes not to happen.
-    OutputsExpired { outputs: u64, outage: Span, timeout: Span, enough: Option<Span> }:
-        "{outputs:output} of completed checkpoints were lost with a transaction that was open for \
-        {outage}; the scenario assumes that outages fit into `sink.transaction-timeout`, which is \
-        {timeout:=}{enough:; = would have been enough|}",
-    /// The broker dropped records before a completed checkpoint covered them, because their
-    /// retention expired or a fault deleted them.
-    RecordsGone { first: Root, last: Root, retention: Option<Span> }:
-        "the broker dropped {first} to {last} {retention:after their retention of =|because a \
-        fault made it do so}, before a completed checkpoint covered them",
-    /// User code fails on a record, also outside of the engine.
-    RecordFails { root: Root, component: ComponentId, topic: Name, partition: u16, offset: u64,
-        text: UserText, error: UserText }:
-        "{component} fails on the record at offset {offset} of partition {partition} of topic \
-        {topic}, \"{text}\": {error}",
-    /// A bolt fails with the same error after each restart, in a timer or on a timer's output.
-    BoltFails { component: ComponentId, error: UserText }:
-        "{component} fails again after each restart: {error}",
-    /// A bolt fails on records that come twice, also outside of the engine.
-    ReplayFails { component: ComponentId, error: UserText }:
-        "{component} fails on records that at-least-once recovery delivers again: {error}; use \
-        exactly-once checkpoints, or remove duplicates before it",
-    /// A child process has ended or broken the protocol. `output` is its last one.
-    ProgramFails { component: ComponentId, error: UserText, output: UserText }:
-        "{component} fails: {error}",
+    /// User code has an error that no restart can get past.
+    CodeFails { failure: Box<CodeFailure> },
     /// A second child does not give the answers of the first.
     NotRepeatable { component: ComponentId, why: UserText }:
         "runs do not repeat because of {component}: {why}",
-    /// A child leaves tuples without an ack, even without faults.
-    NeverAcked { component: ComponentId, note: UserText }:
-        "tuples are replayed for ever because of {component}, even without faults: {note}",
     /// The rows of a Java job have no reference, or differ from it by order, clock or chance.
     RowsNotComparable { why: UserText }: "{why}",
     /// Two runs without faults have different rows.
     TimingDecides { sink: Name, key: Name }:
         "the rows of {sink} depend on the timing, even without faults; if only the last row of \
          each key counts, name its fields in `{key}`",
-    /// An aggregating sink received a value that it cannot add.
-    NotSummable { sink: ComponentId, field: Name, value: UserText, root: Root }:
-        "{sink} adds up the last field of each tuple, which must be an integer, but `{field}` is \
-        {value} for {root}: emit an integer there, such as cents",
     /// The job failed more often than its restart strategy allows. `last` is the last failure.
     JobFailed { failures: u64, strategy: Name, last: Witness },
-    /// The run of the upstream scenario, which publishes the input, did not pass its checks.
-    UpstreamFailed { scenario: Name, seed: u64, verdict: Name }:
-        "the input is a topic of {scenario}, and with seed {seed} that run is {verdict}",
-    /// The job before an upgrade is not judged.
-    OldJobUnjudged { verdict: Name }:
-        "the job before the upgrade is {verdict}; replace `upgrade` by `stop-with-savepoint` to \
-        see its report",
-    /// The job before an upgrade did not stop, or its savepoint is unreadable.
-    NoSavepoint:
-        "the job was not upgraded, because it did not stop with a readable savepoint",
-    /// The retained checkpoint is unreadable, or has tuples in flight.
-    NoCheckpoint { why: Name }: "the job was not upgraded, because {why}",
-    /// The new job cannot restore the savepoint.
-    UpgradeRefused { effect: Name, component: Name, reason: Name }:
-        "the upgrade is {effect} because of `{component}`: {reason}",
+    /// The job before an upgrade did not stop, or has left no readable state.
+    NoSavepoint { error: Option<Name> }:
+        "the job was not upgraded, because {error|it did not stop with a readable savepoint}",
     /// A setting, option, hint or function bears on the result, and had no effect.
     NotSimulated { reason: Name }:
         "{reason}",
-    /// The topology was deactivated, and not activated again.
-    LeftInactive:
-        "the topology was still deactivated when time was up",
-    /// Watermark alignment makes a partition wait for one that gets no more records.
-    HeldByAlignment { partition: Partition, by: Partition }:
-        "{partition} is not read to its end: its spout aligns watermarks, and waits for {by}, \
-        which gets no more records; add `.idle_after(..)` to the watermarks, or let it end \
-        (no `input.endless`, no dead letters)",
-    /// A topology that was submitted to the cluster is not judged.
-    SubmittedUnjudged { topology: Name, verdict: Name }:
-        "the submitted topology {topology} is {verdict}",
 }
 
 /// Category of reasons why a run cannot be judged.
@@ -415,15 +347,18 @@ pub enum Cause {
 }
 
 impl Unjudged {
+    pub fn new(cause: Cause, why: Why) -> Unjudged {
+        Unjudged { cause, why, proofs: Vec::new(), job: None }
+    }
     /// Faults destroyed more than the fault budget allows.
     pub fn out_of_budget(why: Why, proofs: Vec<LossProof>) -> Unjudged {
-        Unjudged { cause: Cause::OutOfBudget, why, proofs }
+        Unjudged { proofs, ..Unjudged::new(Cause::OutOfBudget, why) }
     }
     pub fn job_failed(why: Why) -> Unjudged {
-        Unjudged { cause: Cause::JobFailed, why, proofs: Vec::new() }
+        Unjudged::new(Cause::JobFailed, why)
     }
     pub fn undecided(why: Why) -> Unjudged {
-        Unjudged { cause: Cause::Undecided, why, proofs: Vec::new() }
+        Unjudged::new(Cause::Undecided, why)
     }
 }
 
@@ -735,13 +670,6 @@ impl RunOutcome {
     pub fn aborted_checkpoints(&self) -> u64 {
         self.checkpoints.aborted.values().sum()
     }
-    /// Returns the reason if the run could not be judged.
-    pub fn unjudged(&self) -> Option<&Unjudged> {
-        match &self.verdict {
-            Verdict::CouldNotJudge(unjudged) => Some(unjudged),
-            _ => None,
-        }
-    }
     /// Returns the faults of the plan, without those of the jobs that publish the input.
     pub fn own_faults(&self) -> impl Iterator<Item = &FaultOutcome> {
         self.faults.iter().take(self.plan.faults.len())
@@ -750,58 +678,23 @@ impl RunOutcome {
     pub fn is_vacuous(&self) -> bool {
         self.own_faults().next().is_some() && self.own_faults().all(|fault| !fault.took_effect)
     }
+    /// Returns the error of this job's own code, if that is why the run is not judged.
+    pub fn code_failure(&self) -> Option<&CodeFailure> {
+        match self.unjudged()? {
+            Unjudged { why: Why::CodeFails { failure }, job: None, .. } => Some(failure),
+            _ => None,
+        }
+    }
     /// Returns the component whose child has ended the run, the error, and the child's last output.
     pub fn program_failure(&self) -> Option<(ComponentId, &UserText, &UserText)> {
-        if let Some(Unjudged { why: Why::ProgramFails { component, error, output }, .. }) =
-            self.unjudged()
-        {
-            return Some((*component, error, output));
+        if let Some(CodeFailure { component, error, child_output, .. }) = self.code_failure() {
+            return Some((*component, error, child_output.as_ref()?));
         }
         match &self.violations().first()?.finding {
             Finding::ProgramFailed { component, error, output } => {
                 Some((*component, error, output))
             }
             _ => None,
-        }
-    }
-    /// Returns the violations; empty unless the verdict is `Broken`.
-    pub fn violations(&self) -> &[Violation] {
-        match &self.verdict {
-            Verdict::Broken { violations } => violations,
-            _ => &[],
-        }
-    }
-}
-
-impl Verdict {
-    /// Returns the verdict of a run that could not be judged, without proofs of lost data.
-    pub fn not_judged(cause: Cause, why: Why) -> Verdict {
-        Verdict::CouldNotJudge(Unjudged { cause, why, proofs: Vec::new() })
-    }
-
-    /// Returns the verdict and its reason in a few words.
-    pub fn summary(&self) -> String {
-        match self {
-            Verdict::Holds => "holds".to_string(),
-            Verdict::Broken { .. } if self.is_hazard() => "hazard".to_string(),
-            Verdict::Broken { violations } => {
-                format!("broken ({})", violations[0].invariant().name())
-            }
-            Verdict::CouldNotJudge(unjudged) => format!("not judged ({})", unjudged.why.name()),
-        }
-    }
-    /// Whether the run fails only because of hazards of its script.
-    pub fn is_hazard(&self) -> bool {
-        let is_hazard = |violation: &Violation| violation.invariant() == Invariant::Hazard;
-        matches!(self, Verdict::Broken { violations } if violations.iter().all(is_hazard))
-    }
-    /// Returns `holds`, `hazard`, `broken` or `could-not-judge`.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Verdict::Holds => "holds",
-            Verdict::Broken { .. } if self.is_hazard() => "hazard",
-            Verdict::Broken { .. } => "broken",
-            Verdict::CouldNotJudge(_) => "could-not-judge",
         }
     }
 }
@@ -852,7 +745,7 @@ impl RunOutcome {
                 _ if self.violations().iter().any(|violation| violation.subject == subject) => {
                     Ok(())
                 }
-                _ if !missed && self.verdict != Verdict::Holds => Err(Skipped::AlreadyDecided),
+                _ if !missed && !self.findings.is_empty() => Err(Skipped::AlreadyDecided),
                 None => Err(Skipped::NoSample),
                 Some(_) => Ok(()),
             };
@@ -875,9 +768,7 @@ impl RunOutcome {
             .find(|why| !matches!(why, Skipped::NoReference | Skipped::LargeInput { .. }))
             .or_else(|| {
                 let is_compared = table_checks.iter().any(|check| self.checked(*check));
-                let is_due =
-                    |why: &&Skipped| !matches!(why, Skipped::NoOracle | Skipped::NotClaimed { .. });
-                self.skipped(CheckKind::Outputs).filter(is_due).filter(|_| !is_compared)
+                self.skipped(CheckKind::Outputs).filter(|_| !is_compared)
             })
     }
     /// Returns the rows of all sinks that differ from the meaning, by their causes.

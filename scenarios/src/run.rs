@@ -10,9 +10,9 @@
 //! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `termination` and
 //!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
 //!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
-//!   `limits` ends a run that takes too much, and `overload` one that cannot keep up.
+//!   `limits` ends a run that takes too much, and `overload` tests one that stands still.
 //!   `life` replaces one deployment by the next, and `hand_over` decides which state is kept.
-//!   `quiet` skips the time in which all jobs wait.
+//!   `quiet` skips the time in which all jobs wait. `twins` has the plainer runs beside this one.
 //! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `programs`,
 //!   `hosted`, `repetition`, `warnings` and the recovery time from `baseline`.
 
@@ -38,9 +38,11 @@ use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::{Ended, World};
+use stormglass_verdict::checks::{CheckFacts, CheckKind};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 use stormglass_verdict::layout::ClusterLayout;
 use topology_run::TopologyRun;
+use twins::baseline;
 
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::observer::RunObserver;
@@ -50,10 +52,10 @@ use crate::outcome::rows::SinkRows;
 use crate::run::other_jobs::submitted::SubmittedRuns;
 use crate::run::other_jobs::topic_sealer::{RehearsalMismatch, TopicSealer};
 
-mod baseline;
 pub mod boot;
 mod cluster;
 mod conclusion;
+mod fates;
 mod fault_steps;
 mod faults;
 mod hosted;
@@ -61,7 +63,6 @@ mod inspect;
 mod life;
 mod limits;
 mod other_jobs;
-mod overload;
 mod prepare;
 mod programs;
 pub mod savepoint;
@@ -69,11 +70,12 @@ mod setup;
 mod sink_rows;
 mod termination;
 mod topology_run;
+mod twins;
 mod warnings;
 
 pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
-pub use baseline::branches::FaultBranches;
 pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, UpstreamNotes};
+pub use twins::branches::FaultBranches;
 
 type PanicPayload = Box<dyn std::any::Any + Send>;
 
@@ -102,6 +104,10 @@ pub struct Run {
     branch: Option<Arc<Run>>,
     /// The setup with all forks so far, if the run may have to be repeated.
     origin: Option<Arc<Setup>>,
+    /// The twin that has simulated all time since the first skip after the last disturbance.
+    unskipped: Option<Arc<Run>>,
+    /// Whether a skip or a branch was compared with its twin.
+    has_met_twin: bool,
 }
 
 impl Run {
@@ -112,15 +118,18 @@ impl Run {
         let uses_checksums = setup.uses_checksums();
         let origin = (uses_checksums
             || expires
+            || setup.scenario.twins
             || setup.upstream.is_some()
             || repetition::is_checked(&setup))
         .then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
+        let baseline_at =
+            baseline::branch_time(&setup).filter(|_| needs_baseline || setup.scenario.twins);
         let mut run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
         if uses_checksums {
             run.observer_mut().checkers.recovery.keep_only_checksums();
         }
-        Run { origin, ..run }
+        Run { origin, baseline_at, ..run }
     }
 
     fn start(setup: Setup) -> Run {
@@ -225,6 +234,8 @@ impl Run {
             baseline_at: None,
             branch: None,
             origin: None,
+            unskipped: None,
+            has_met_twin: false,
         }
     }
 
@@ -235,10 +246,9 @@ impl Run {
             run.for_each_topology(baseline::track_timeliness);
             run
         };
-        let baseline_at = baseline::branch_time(&setup);
-        let fault_free = (setup.has_faults() && baseline_at.is_none())
+        let fault_free = (setup.has_faults() && baseline::branch_time(&setup).is_none())
             .then(|| start(setup.clone().without_faults()));
-        let mut run = Run { baseline_at, ..start(setup) };
+        let mut run = start(setup);
         fault_free.into_iter().for_each(|fault_free| run.take_baseline_from(fault_free));
         run
     }
@@ -335,19 +345,7 @@ impl Run {
     fn run_due(&mut self) {
         let now = self.now();
         if self.baseline_at.take_if(|at| *at <= now).is_some() {
-            let trace = self.observer_mut().trace.take();
-            // The branch needs the rows only for a hand-over.
-            let needs_rows = self.first.cluster.setup.upgrade.is_some();
-            let rows = self.observer_mut().rows.take();
-            let mut fault_free = self.clone();
-            fault_free.observer_mut().rows = rows.as_ref().filter(|_| needs_rows).cloned();
-            let observer = self.observer_mut();
-            (observer.trace, observer.rows) = (trace, rows);
-            fault_free.first.faults.cancel_from(now);
-            Arc::make_mut(&mut fault_free.first.cluster.setup).fail_fast = false;
-            baseline::keep_only_timing(&mut fault_free.first);
-            self.branch = Some(Arc::new(fault_free));
-            baseline::defer(&mut self.first);
+            self.branch_without_faults();
         }
         if let Some(branch) = self.branch.take_if(|_| !baseline::can_wait(&self.first)) {
             self.take_baseline_from(Arc::unwrap_or_clone(branch));
@@ -392,6 +390,7 @@ impl Run {
         });
         let end = limit.min(deadline);
         let Some(length) = quiet::skip_length(now, end).filter(|_| !self.is_over()) else { return };
+        self.check_skip(now + length);
         let empty_until = period.empty_until(now + length, deadline);
         self.for_each_job(&mut |run| run.skip_until(now + length, empty_until));
         self.next_sample = now + length;
@@ -479,14 +478,9 @@ impl Run {
             None => self.check_all(),
             Some(panic) => Err(Box::new(panic)),
         };
-        if self.observer().checkers.needs_tables()
-            && let Some(origin) = &self.origin
-        {
-            // Checksums do not tell which rows differ.
-            let setup =
-                Setup { fail_fast: self.first.cluster.setup.fail_fast, ..Setup::clone(origin) };
+        if let Some(setup) = self.unsampled() {
             let finding = Finding::RehearsalDiffers { seed: setup.plan.seed };
-            let again = Run::new(setup.recording(|record| record.tables = true)).finish();
+            let again = setup.run();
             if !again.violations().is_empty()
                 || judged.is_ok_and(|outcome| outcome.digest == again.digest)
             {
@@ -503,9 +497,11 @@ impl Run {
             let RunOutcome { scenario, seed, broken_identities: broken, .. } = &outcome;
             assert!(broken.is_empty(), "{scenario} breaks identities with seed {seed}: {broken:?}");
         }
+        outcome.checks.extend(self.has_met_twin.then(|| CheckFacts::new(CheckKind::Twin, Ok(()))));
         if let Some(origin) = &self.origin {
             repetition::check(origin, &mut outcome);
         }
+        outcome.decide();
         outcome
     }
 
@@ -521,23 +517,19 @@ impl Run {
             let deployment = self.first.cluster.setup.deployment();
             let without_expiry = || {
                 let life = self.origin.as_ref().map(|life| life.until_deployment(deployment));
-                let setup = life.as_ref().and_then(sink_rows::without_expiry);
-                setup.map_or_else(Vec::new, |setup| {
-                    let start = if setup.lasting_job.is_some() { Run::new } else { Run::start };
-                    start(setup).finish().results
-                })
+                life.and_then(twins::results_without_expiry).unwrap_or_default()
             };
             let mut outcome = conclusion::final_checks(&mut self.first, &without_expiry);
             self.submitted.final_checks(&mut self.first.cluster, &mut outcome);
             outcome
         }));
-        judged.map_err(|payload| {
-            let check = Name("a check at the end of the run".to_string());
-            let message = UserText::from_panic(&*payload);
-            let seed = self.first.cluster.setup.plan.seed;
-            let finding = Finding::CheckPanicked { check, message, seed };
-            Box::new(self.violation(Subject::Cluster, finding))
-        })
+        judged.map_err(|payload| Box::new(self.check_panicked(&*payload)))
+    }
+
+    fn check_panicked(&self, payload: &(dyn std::any::Any + Send)) -> Violation {
+        let check = Name("a check at the end of the run".to_string());
+        let (message, seed) = (UserText::from_panic(payload), self.first.cluster.setup.plan.seed);
+        self.violation(Subject::Cluster, Finding::CheckPanicked { check, message, seed })
     }
 
     /// Returns the violation for a panic of user code or a failed assertion.

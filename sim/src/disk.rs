@@ -483,6 +483,13 @@ impl Disk {
         self.next_power_loss = Some((mode, id));
     }
 
+    pub(crate) fn speed_up(&mut self, factor: u64) {
+        let spec = &mut self.spec;
+        spec.latency = spec.latency.scale(1, factor);
+        spec.sync_latency = spec.sync_latency.scale(1, factor);
+        spec.bytes_per_second = spec.bytes_per_second.saturating_mul(factor);
+    }
+
     /// Adds a slowdown. If several overlap, the slowest applies.
     pub(crate) fn slow_down(&mut self, now: Instant, slowdown: Slowdown) {
         self.slowdowns.retain(|s| s.until > now);

@@ -2,7 +2,7 @@
 //!
 //! A link is an ordered pair of machines. Links are created on first use, so the cost grows with
 //! the links in use and not with the square of the machines. Datagrams and connections both travel
-//! over links; `conn` holds the state of connections, and `retransmissions` records their losses.
+//! over links; `conn` holds the state of connections.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -18,13 +18,11 @@ pub(crate) mod card;
 pub(crate) mod conn;
 pub(crate) mod impairment;
 mod latency;
-mod retransmissions;
 #[cfg(test)]
 mod tests;
 
 use impairment::{ActiveImpairment, MAX_ATTEMPTS};
 pub use latency::Latency;
-pub use retransmissions::Retransmissions;
 
 /// Parameters shared by all links of a world. Probabilities are in parts per million.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,7 +172,6 @@ pub(crate) struct Net {
     /// fast path.
     pub(crate) impaired_until: Instant,
     pub(crate) corrupted: CorruptionStats,
-    pub(crate) retransmissions: Retransmissions,
 }
 
 /// An empty entry of the index. No link leads from a machine to itself, so the key is unused.
@@ -205,7 +202,19 @@ impl Net {
             queue_ends: SortedMap::new(),
             impaired_until,
             corrupted: CorruptionStats::default(),
-            retransmissions: Retransmissions::default(),
+        }
+    }
+
+    pub(crate) fn speed_up(&mut self, factor: u64) {
+        let spec = &mut self.spec;
+        // A loss costs the time of a timer, so only fewer losses cost less.
+        spec.loss_ppm = (u64::from(spec.loss_ppm) / factor) as u32;
+        let (Latency::Uniform { min, max }
+        | Latency::Exponential { min, max, .. }
+        | Latency::Pareto { min, max, .. }) = &mut spec.latency;
+        let shared = [min, max, &mut spec.loopback, &mut spec.between_zones];
+        for delay in self.links.iter_mut().map(|link| &mut link.zone_latency).chain(shared) {
+            delay.0 = delay.0.div_ceil(factor);
         }
     }
 
@@ -400,23 +409,21 @@ impl Net {
     /// Draws the latency of a connection's next message, including retransmissions and ignoring
     /// impairments.
     #[inline]
-    pub(crate) fn sample_segment(&mut self, link: u32, departs: Instant) -> Span {
+    pub(crate) fn sample_segment(&mut self, link: u32) -> Span {
         let time = self.sample_latency(link);
-        if self.spec.loss_ppm == 0 { time } else { time + self.sample_losses(link, departs) }
+        if self.spec.loss_ppm == 0 { time } else { time + self.sample_losses(link) }
     }
 
     /// Draws the time that retransmissions add to the link's last message.
-    fn sample_losses(&mut self, link: u32, departs: Instant) -> Span {
+    fn sample_losses(&self, link: u32) -> Span {
         let link = &self.links[link as usize];
         let (number, mut time) = (link.sent - 1, Span::ZERO);
-        let (mut sent_at, mut timeout) = (departs, self.spec.retransmit);
+        let mut timeout = self.spec.retransmit;
         for attempt in 0..MAX_ATTEMPTS {
             if !link.draws.ppm(number, STREAM_LOSS + attempt, self.spec.loss_ppm) {
                 break;
             }
-            self.retransmissions.record(link.from, link.to, sent_at..sent_at + timeout);
             time += timeout;
-            sent_at += timeout;
             timeout = timeout + timeout;
         }
         time

@@ -454,6 +454,17 @@ pub trait Context<P: Protocol> {
     /// Calls a program outside of the world through the watcher, which writes the answer into
     /// `call`. The answer must be a function of the calls so far. A crashed process gets none.
     fn call_outside(&mut self, _call: &mut dyn core::any::Any) {}
+    /// The factor of [`World::speed_up`](crate::world::World::speed_up), normally 1.
+    fn speed(&self) -> u64 {
+        1
+    }
+    /// Returns the duration at that speed, for work that a process models by a timer.
+    fn work_time(&self, normal: Span) -> Span {
+        match self.speed() {
+            0 | 1 => normal,
+            speed => Span(normal.0.div_ceil(speed)),
+        }
+    }
     /// Whether the watcher wants costly [details](Context::detail) about each step. The answer must
     /// not change what a process does.
     fn is_traced(&self) -> bool {

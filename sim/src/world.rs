@@ -24,7 +24,7 @@ use crate::draw::rng::{Purpose, RngRoot};
 use crate::hash::{Digest, Mixer};
 use crate::machine::{Device, Domain, Machine, MachineSpec, Usage};
 use crate::net::conn::{Conns, SegmentBody};
-use crate::net::{CorruptionStats, Net, NetworkSpec, Retransmissions};
+use crate::net::{CorruptionStats, Net, NetworkSpec};
 use crate::node::{
     BugOf, Event, Exit, FileName, Lane, MachineId, MessageOf, Name, NodeId, ProbeOf, Process,
     RareEventOf, SiteOf, Work,
@@ -118,6 +118,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             probes: vec![0; ProbeOf::<P>::ALL.len()],
             last_advance: (Instant::ZERO, 0),
             meter: WorkMeter::UNLIMITED,
+            speed: 1,
         };
         World { kernel, watcher, describes_events: false, last_event: None, causal_log: None }
     }
@@ -510,6 +511,16 @@ impl<P: Process, W> World<P, W> {
     pub fn reseed(&mut self, n: u64) {
         self.kernel.reseed(n);
     }
+    /// Makes all later work of threads, disks and the network `factor` times as fast. Timers and
+    /// faults keep their times. For an experiment on a copy: no replay has the change.
+    pub fn speed_up(&mut self, factor: u64) {
+        self.kernel.speed *= factor;
+        self.kernel.net.speed_up(factor);
+        for machine in &mut self.kernel.machines {
+            machine.disk.speed_up(factor);
+            machine.card.speed_up(factor);
+        }
+    }
     /// True time.
     pub fn now(&self) -> Instant {
         self.kernel.now
@@ -545,10 +556,6 @@ impl<P: Process, W> World<P, W> {
     /// Numbers of packets with a flipped bit so far.
     pub fn corrupted(&self) -> CorruptionStats {
         self.kernel.net.corrupted
-    }
-    /// The waits of connections for lost messages so far.
-    pub fn retransmissions(&self) -> &Retransmissions {
-        &self.kernel.net.retransmissions
     }
     pub fn seed(&self) -> u64 {
         self.kernel.rng.seed()

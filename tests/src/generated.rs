@@ -13,8 +13,8 @@ use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;
 use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::audit::{AuditCounts, declared_hard_inputs};
-use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 use stormglass_verdict::layout::ClusterLayout;
@@ -180,13 +180,10 @@ fn checked_outcome(setup: Setup, audit: &mut AuditCounts) -> Result<RunOutcome, 
     let (names, outcome) =
         (Names { places, topology: &topology, trace: None, script: None }, setup.run());
     *audit += outcome.audit_counts();
-    match &outcome.verdict {
-        Verdict::Holds => Ok(outcome),
-        Verdict::CouldNotJudge(unjudged) => {
-            Err(JobFailure::NotJudged(names.unjudged_reason(&unjudged.why)))
-        }
-        Verdict::Broken { violations } => {
-            let first = &violations[0];
+    match (outcome.violations(), outcome.unjudged()) {
+        ([], None) => Ok(outcome),
+        ([], Some(unjudged)) => Err(JobFailure::NotJudged(names.doubt(unjudged))),
+        ([first, ..], _) => {
             let (name, at) = (first.finding.name(), instant(first.at));
             Err(JobFailure::Broken(format!("{name} at {at}: {}", names.finding(&first.finding))))
         }

@@ -63,8 +63,10 @@ pub fn assert_holds(outcome: &RunOutcome) {
         outcome.scenario,
         outcome.verdict.name(),
         outcome.seed,
-        outcome.verdict,
+        outcome.findings,
     );
+    let mut skipped = outcome.checks.iter().filter_map(|facts| facts.skipped.as_ref());
+    assert!(skipped.all(|why| why.name() != "already-decided"), "{:?}", outcome.checks);
 }
 
 /// Asserts that a run holds, and that clones taken at twenty instants finish exactly like the

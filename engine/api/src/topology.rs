@@ -435,6 +435,10 @@ impl Topology {
     pub fn stream_of(&self, input: &Input) -> &Stream {
         &self.component(input.from).streams[usize::from(input.stream.0)]
     }
+    #[doc(hidden)]
+    pub fn services_mut(&mut self) -> &mut [ServiceBinding] {
+        &mut self.services
+    }
     pub fn services(&self) -> &[ServiceBinding] {
         &self.services
     }

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
-use stormglass_api::ids::{ServiceId, TaskId};
+use stormglass_api::ids::{ComponentId, ServiceId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::operators::audit::KeySample;
 use stormglass_api::storage_engine::StorageEngine;
@@ -82,6 +82,8 @@ pub struct Cluster {
     pub state: state::KeyedStateSettings,
     /// Present if the state backend is `embedded`.
     pub storage_engine: Option<Arc<dyn StorageEngine>>,
+    /// Bytes of state that a tuple changes, in the components whose few rows stand for many.
+    pub changes_per_tuple: SortedMap<ComponentId, u64>,
     /// Handling of checkpoint barriers in tasks.
     pub barriers: BarrierMode,
     /// Replication and transfer of files in the durable store.
@@ -346,6 +348,17 @@ pub struct ReplacementSettings {
     /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
     /// spread them again.
     pub tasks_stay: bool,
+    /// Whether tasks and leadership leave a live process that cannot reach what it needs. Neither
+    /// Flink nor Storm does that.
+    pub has_blocklist: bool,
+}
+
+impl StoreSettings {
+    /// Returns how many of the `stores` it takes to write a file, and to read every file.
+    pub fn needed(&self, stores: usize) -> usize {
+        let replication = usize::from(self.replication);
+        replication.max(stores + 1 - replication)
+    }
 }
 
 /// Period over which load is measured.

@@ -389,6 +389,10 @@ pub enum Message {
     /// Operator to worker, and then worker to coordinator: the worker stops in an orderly way.
     #[to(worker, coordinator)]
     Shutdown,
+    /// Worker to coordinator, repeatedly: no connection to `peer` opens. A worker whose disk hangs
+    /// names itself.
+    #[to(coordinator)]
+    Unreachable { peer: NodeId },
 }
 
 impl Message {

@@ -1,13 +1,15 @@
 //! The client of the durable store: connections to all stores, and uploads through a [`pipeline`].
 //!
 //! Requests that an object store throttles are resent with exponential backoff and jitter.
+//! A request that gets no answer moves to other stores, if there are any.
 
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
-use stormglass_sim::node::{ConnId, Lane};
+use stormglass_sim::node::{ConnId, Lane, NodeId};
 use stormglass_sim::payload::Payload;
-use stormglass_sim::time::Span;
+use stormglass_sim::sorted::{ColdSort, SortedMap, ascending};
+use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::{Cluster, StoreSettings};
 use crate::context::Cx;
@@ -25,6 +27,8 @@ pub mod pipeline;
 /// Minimum delay in milliseconds before a throttled request is resent. Doubles with each round.
 const BACKOFF_MS: u64 = 100;
 const MAX_BACKOFF_DOUBLINGS: u32 = 5;
+/// Time without an answer after which a store is avoided.
+const FIRST_TIMEOUT: Span = Span::secs(5);
 
 /// State of an upload after a store's reply.
 pub enum UploadStatus {
@@ -47,6 +51,11 @@ pub struct Stores {
     throttled: Vec<Message>,
     /// Number of consecutive rounds of throttling.
     backoff_rounds: u32,
+    first_timeout: Span,
+    /// Number of timeouts by store. Stores with fewer are preferred.
+    pub timeouts: SortedMap<u16, u32>,
+    /// Time of the first read since a store's last answer to one, if files have several replicas.
+    awaited_since: SortedMap<u16, Instant>,
 }
 
 impl Stores {
@@ -54,7 +63,69 @@ impl Stores {
         let links = cluster.stores.iter().map(|node| Link::connect(*node, cx)).collect();
         let retries = cluster.checkpoint.retries;
         let (uploads, throttled) = (Vec::new(), Vec::new());
-        Stores { links, settings: cluster.store, retries, uploads, throttled, backoff_rounds: 0 }
+        Stores {
+            links,
+            settings: cluster.store,
+            retries,
+            uploads,
+            throttled,
+            backoff_rounds: 0,
+            first_timeout: FIRST_TIMEOUT.min(cluster.checkpoint.timeout.scale(1, 2)),
+            timeouts: SortedMap::new(),
+            awaited_since: SortedMap::new(),
+        }
+    }
+
+    /// Restarts the uploads that have timed out, and counts that in the `timeouts` of the process.
+    /// Returns a connection on which a read has timed out. The caller closes it.
+    pub fn expire(
+        &mut self,
+        timeouts: &mut SortedMap<u16, u32>,
+        cx: &mut Cx,
+    ) -> Option<(ConnId, NodeId)> {
+        let open = Vec::from_iter((0u16..).zip(&self.links).filter(|(_, link)| link.is_open));
+        // The limit grows only when all stores are slow.
+        let rounds =
+            open.iter().map(|(store, _)| timeouts.get(store).copied().unwrap_or(0)).min()?;
+        let (limit, now) = (self.first_timeout * 2u64.saturating_pow(rounds), cx.now());
+        let silent_reader = open.iter().find(|(store, _)| {
+            open.len() > 1 && self.awaited_since.get(store).is_some_and(|at| *at + limit <= now)
+        });
+        let mut silent = Vec::from_iter(silent_reader.map(|(store, _)| *store));
+        let lost = silent_reader.and_then(|(_, link)| Some((link.conn?, link.node)));
+        if open.len() > usize::from(self.settings.replication) {
+            for upload in self.uploads.iter_mut().filter(|upload| upload.active_at + limit <= now) {
+                silent.append(&mut upload.route);
+            }
+        }
+        if !silent.is_empty() {
+            for store in ascending(silent) {
+                *timeouts.entry(store).or_default() += 1;
+            }
+            self.timeouts.clone_from(timeouts);
+            self.start_waiting(cx);
+        }
+        lost
+    }
+
+    pub fn on_read_answered(&mut self, conn: ConnId) {
+        if let Some(store) = self.index_of(conn) {
+            self.awaited_since.remove(&store);
+        }
+    }
+
+    fn send_read(&mut self, store: u16, request: Message, cx: &mut Cx) {
+        if self.settings.replication > 1 {
+            self.awaited_since.entry(store).or_insert(cx.now());
+        }
+        self.links[usize::from(store)].send(request, cx);
+    }
+
+    /// Returns the stores in order of preference for a file.
+    fn preferred(&self, id: FileId, stores: impl Iterator<Item = u16>) -> Vec<u16> {
+        let mut order = preferred_stores(id, stores);
+        order.cold_sort_by_key(|store| self.timeouts.get(store).copied());
+        order
     }
 
     pub fn index_of(&self, conn: ConnId) -> Option<u16> {
@@ -91,7 +162,7 @@ impl Stores {
         let usable =
             |at: &u16| self.links[usize::from(*at)].is_open && !upload.failed().contains(*at);
         let stores = 0..self.links.len() as u16;
-        let mut route = preferred_stores(upload.file().id, stores.filter(usable));
+        let mut route = self.preferred(upload.file().id, stores.filter(usable));
         let replication = usize::from(self.settings.replication);
         if route.len() >= replication {
             route.truncate(replication);
@@ -156,7 +227,7 @@ impl Stores {
             let after = BACKOFF_MS << self.backoff_rounds.min(MAX_BACKOFF_DOUBLINGS);
             let after = after + cx.random() % after;
             self.backoff_rounds += 1;
-            cx.set_timer(Lane(0), Span::millis(after), timer_token);
+            cx.set_timer(Lane(0), cx.work_time(Span::millis(after)), timer_token);
         }
         self.throttled.push(request.clone());
     }
@@ -209,6 +280,7 @@ impl Stores {
         let link = &mut self.links[usize::from(store)];
         (link.conn, link.is_open) = (None, false);
         self.throttled.clear();
+        self.awaited_since.remove(&store);
         for upload in self.uploads.iter_mut().filter(|upload| upload.head() == Some(store)) {
             upload.on_pipeline_failed(Replicas::default());
         }
@@ -227,17 +299,17 @@ impl Stores {
     }
 
     pub fn get(&mut self, store: u16, get: Get, cx: &mut Cx) {
-        self.links[usize::from(store)].send(Message::Get(get.into()), cx);
+        self.send_read(store, Message::Get(get.into()), cx);
     }
 
     pub fn look_up(&mut self, store: u16, lookup: Lookup, cx: &mut Cx) {
-        self.links[usize::from(store)].send(Message::Lookup(lookup.into()), cx);
+        self.send_read(store, Message::Lookup(lookup.into()), cx);
     }
 
     /// Returns the stores to read a file from, best first: its replicas, then all others.
     pub fn read_order(&self, file: &FileRef) -> Vec<u16> {
         let stores = 0..self.links.len() as u16;
-        let mut order = preferred_stores(file.id, file.replicas.iter());
+        let mut order = self.preferred(file.id, file.replicas.iter());
         order.retain(|store| stores.contains(store));
         order.extend(stores.filter(|store| !file.replicas.contains(*store)));
         order
@@ -254,6 +326,7 @@ impl Stores {
 /// Sends the packets of an upload that fit into its window.
 fn send_packets(links: &mut [Link], upload: &mut Upload, cx: &mut Cx) {
     let Some(head) = upload.head() else { return };
+    upload.active_at = cx.now();
     while let Some(put) = upload.next_packet() {
         links[usize::from(head)].send(Message::Put(put), cx);
     }

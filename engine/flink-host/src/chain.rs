@@ -15,7 +15,8 @@ use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use crate::graph::{Chain, JobGraph, JobSink, JobSinkKind};
+use crate::graph::JobSinkKind::{KafkaAtLeastOnce, KafkaExactlyOnce, KafkaNoGuarantee, Printing};
+use crate::graph::{Chain, JobGraph, JobSink};
 use crate::job::LoadedJob;
 
 #[derive(Clone, Debug, Default)]
@@ -105,11 +106,12 @@ impl Chain {
 
 impl JobSink {
     pub(crate) fn is_kafka(&self) -> bool {
-        self.kind == JobSinkKind::KafkaExactlyOnce || self.writes_kafka_at_once()
+        matches!(self.kind, KafkaExactlyOnce | KafkaAtLeastOnce | KafkaNoGuarantee)
     }
 
-    fn writes_kafka_at_once(&self) -> bool {
-        matches!(self.kind, JobSinkKind::KafkaAtLeastOnce | JobSinkKind::KafkaNoGuarantee)
+    /// Whether it is a known sink that shows each row at once, and so repeats rows after a restore.
+    pub fn is_at_least_once(&self) -> bool {
+        matches!(self.kind, Printing | KafkaAtLeastOnce | KafkaNoGuarantee)
     }
 }
 
@@ -176,7 +178,7 @@ pub fn add_job(builder: &mut TopologyBuilder, job: &Arc<LoadedJob>, options: &Ho
     for sink in &graph.sinks {
         let chain = &graph.chains[sink.chain];
         let component = builder.sink(&sink.name, chain.parallelism).direct(&chain.name, &sink.name);
-        if sink.writes_kafka_at_once() {
+        if sink.is_at_least_once() {
             component.plain();
         }
     }

@@ -11,6 +11,7 @@ use crate::graph::{ChainedOperator, JobGraph, JobSinkKind};
 use crate::protocol::{HostFailure, HostFailureKind, Influence, WrittenFile};
 
 mod causes;
+mod endless;
 mod reference;
 mod replay;
 mod results;
@@ -18,26 +19,39 @@ mod sinks;
 mod steps;
 
 use causes::Evidence;
+pub use endless::ReleasedRows;
 use reference::Reference;
 use replay::{OperatorAt, Replay};
 use results::{Bag, Results, last_by_key, lines_of, published_lines, stages_files};
-pub use sinks::failing_transactions;
+pub use sinks::{failing_transactions, lack_of_watermarks};
 
+/// One fact about the results of a run. Without any, they are those without faults.
 #[derive(Clone, Debug)]
 pub enum Diagnosis {
-    /// The final results are those without faults.
-    Same(Vec<SinkRemark>),
+    /// A sink differs for a legal cause.
+    Remark {
+        sink: String,
+        text: String,
+    },
+    /// The output of this sink cannot be read.
+    Unread(String),
+    Released(ReleasedRows),
+    Damage(LineDamage),
     Mistake(Mistake),
-    /// The reason why the results say neither.
+    /// The reason why a difference is neither legal nor a mistake.
     Undecided(String),
 }
 
+/// The numbers of lines by which the files of a sink differ.
 #[derive(Clone, Debug)]
-pub struct SinkRemark {
+pub struct LineDamage {
     pub sink: String,
-    pub text: String,
-    /// Whether the guarantee is established only up to the input of the sink.
-    pub ends_guarantee: bool,
+    pub expected: u64,
+    pub missing: u64,
+    pub repeated: u64,
+    pub has_committer: bool,
+    /// The report, unless the damage is accepted.
+    pub mistake: Mistake,
 }
 
 #[derive(Clone, Debug)]
@@ -48,18 +62,6 @@ pub struct Mistake {
     pub effect: String,
     /// The last steps of the operator up to its first wrong output, if it has one.
     pub steps: Vec<String>,
-}
-
-impl Diagnosis {
-    /// Returns the graver of two, or the first.
-    fn and(self, other: Diagnosis) -> Diagnosis {
-        use Diagnosis::{Mistake, Same, Undecided};
-        match (self, other) {
-            (Same(first), Same(second)) => Same([first, second].concat()),
-            (graver @ Mistake(_), _) | (_, graver @ Mistake(_)) => graver,
-            (graver @ Undecided(_), _) | (_, graver) => graver,
-        }
-    }
 }
 
 impl JobGraph {
@@ -123,16 +125,16 @@ pub fn of_exception(host: &ClusterHost) -> Option<Mistake> {
 }
 
 /// Judges the results of a run that has read all of its input.
-pub fn of_results(host: &ClusterHost) -> Diagnosis {
+pub fn of_results(host: &ClusterHost) -> Vec<Diagnosis> {
     compare(host).unwrap_or_else(|failure| {
-        Diagnosis::Undecided(match failure.kind {
+        vec![Diagnosis::Undecided(match failure.kind {
             HostFailureKind::Exception => format!("the job fails without faults: {failure}"),
             _ => failure.to_string(),
-        })
+        })]
     })
 }
 
-fn compare(host: &ClusterHost) -> Result<Diagnosis, HostFailure> {
+fn compare(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFailure> {
     let (session, surviving) = (&host.session, host.surviving());
     let (graph, found) = (&session.job().graph, &Results::new(session, &surviving)?);
     let reference = &*Reference::get(host)?;
@@ -142,27 +144,32 @@ fn compare(host: &ClusterHost) -> Result<Diagnosis, HostFailure> {
         found,
         reference,
     }));
-    let mut diagnosis =
-        Diagnosis::Same(sinks.iter().filter_map(SinkComparison::unseen_output).collect());
+    let mut all = Vec::from_iter(sinks.iter().filter_map(SinkComparison::unread_output));
+    all.extend(reference.released.iter().cloned().map(Diagnosis::Released));
     if sinks.iter().all(|sink| sink.has_same_rows() && sink.has_same_files()) {
-        return Ok(diagnosis);
+        return Ok(all);
     }
     if session.jobs.len() > 2 {
         let why = "the rows differ from those without faults; the cause is searched only \
                    across one savepoint";
-        return Ok(Diagnosis::Undecided(why.into()));
+        all.push(Diagnosis::Undecided(why.into()));
+        return Ok(all);
     }
     let evidence = Evidence::collect(session, &surviving)?;
     evidence.twin.exceptions.values().next().cloned().map_or(Ok(()), Err)?;
     for sink in &sinks {
-        diagnosis =
-            diagnosis.and(sink.judge_rows(&evidence)?).and(sink.judge_output(session, &evidence)?);
-        if let Diagnosis::Mistake(_) = diagnosis {
-            session.verify()?;
+        if !sink.has_same_rows() {
+            all.push(sink.judge_rows(&evidence)?);
+        }
+        if let Some(Diagnosis::Mistake(_)) = all.last() {
             break;
         }
+        all.extend(sink.judge_output(session, &evidence)?);
     }
-    Ok(diagnosis)
+    if all.iter().any(|found| matches!(found, Diagnosis::Mistake(_) | Diagnosis::Damage(_))) {
+        session.verify()?;
+    }
+    Ok(all)
 }
 
 fn describe(influence: Option<Influence>) -> &'static str {
@@ -203,12 +210,8 @@ impl SinkComparison<'_> {
         self.graph.operators().filter(|at| self.graph.reaches(*at, self.operator()))
     }
 
-    fn remark(&self, text: String) -> SinkRemark {
-        SinkRemark { sink: self.name().into(), text, ends_guarantee: false }
-    }
-
-    fn end_of_guarantee(&self, text: String) -> SinkRemark {
-        SinkRemark { ends_guarantee: true, ..self.remark(text) }
+    fn remark(&self, text: String) -> Diagnosis {
+        Diagnosis::Remark { sink: self.name().into(), text }
     }
 
     fn has_same_rows(&self) -> bool {
@@ -233,12 +236,10 @@ impl SinkComparison<'_> {
         self.lines(&self.found.files) == self.lines(&self.reference.results.files)
     }
 
-    fn unseen_output(&self) -> Option<SinkRemark> {
+    fn unread_output(&self) -> Option<Diagnosis> {
         let is_real = matches!(self.kind(), JobSinkKind::Writing | JobSinkKind::Committing);
         let has_text = self.lines(&self.found.files).is_some_and(|lines| lines.size() > 0);
-        let text =
-            "only its input was compared, because it writes no text file in the run's folder";
-        (is_real && !has_text).then(|| self.end_of_guarantee(text.into()))
+        (is_real && !has_text).then(|| Diagnosis::Unread(self.name().into()))
     }
 
     /// Whether each key has as many rows as without faults, and the same last one. The key is the
@@ -274,9 +275,6 @@ impl SinkComparison<'_> {
     }
 
     fn judge_rows(&self, evidence: &Evidence<'_>) -> Result<Diagnosis, HostFailure> {
-        if self.has_same_rows() {
-            return Ok(Diagnosis::Same(Vec::new()));
-        }
         let difference =
             self.found.table(self.sink).difference_from(&self.reference.results.table(self.sink));
         let effect =
@@ -312,66 +310,80 @@ impl SinkComparison<'_> {
         } else if self.has_same_final_table(actual, calm) {
             let text =
                 format!("only the last row of each key is as without faults, because {cause}");
-            Diagnosis::Same(vec![self.remark(text)])
+            self.remark(text)
         } else {
             Diagnosis::Undecided(format!("{cause}; no operator has lost state. {effect}"))
         })
     }
 
-    fn judge_files(&self, files: &[WrittenFile], evidence: &Evidence<'_>) -> Diagnosis {
-        let lines = |files: &[WrittenFile]| self.lines(files);
-        let undecided = || {
-            Diagnosis::Undecided(format!(
-                "the files of {} differ from those without faults, for no known cause",
-                self.name()
-            ))
-        };
-        let (found, calm) = match (lines(files), lines(&self.reference.results.files)) {
-            (found, calm) if found == calm => return Diagnosis::Same(Vec::new()),
+    /// Counts the missing and the repeated lines apart. The right lines are the rows that the sink
+    /// has taken, if it writes them as they are; else those of its twin, or of the reference.
+    fn judge_files(&self, files: &[WrittenFile], evidence: &Evidence<'_>) -> Vec<Diagnosis> {
+        let undecided = Diagnosis::Undecided(format!(
+            "the files of {} differ from those without faults, for no known cause",
+            self.name()
+        ));
+        let (found, calm) = match (self.lines(files), self.lines(&self.reference.results.files)) {
+            (found, calm) if found == calm => return Vec::new(),
             (Some(found), Some(calm)) => (found, calm),
-            _ => return undecided(),
+            _ => return vec![undecided],
         };
-        let rows = |results: &Results| results.rows(self.sink).count() as i64;
-        // Other lines, such as headers, depend on the number of files.
-        let has_line_per_row = calm.size() == rows(&self.reference.results);
+        let calm_rows =
+            Bag::from_iter(self.reference.results.rows(self.sink).map(|row| &row.value));
+        let taken = Bag::from_iter(self.found.rows(self.sink).map(|row| &row.value));
+        let (is_verbatim, has_line_per_row) = (calm == calm_rows, calm.size() == calm_rows.size());
         let has_twin = self.upstream().all(|at| !evidence.diverges(at))
             && evidence.legal_influence(self.operator()).is_none();
-        let twin = evidence.twin.files.as_deref().filter(|_| has_twin).and_then(lines);
-        let (lost, surplus) = match &twin {
-            Some(twin) => (twin.without(&found).size(), found.without(twin).size()),
-            None if has_line_per_row => {
-                (rows(self.found) - found.size(), found.size() - rows(self.found))
-            }
-            None => return undecided(),
+        let twin = evidence.twin.files.as_deref().filter(|_| has_twin);
+        let right = match twin.and_then(|files| self.lines(files)) {
+            _ if is_verbatim => taken,
+            Some(twin) => twin,
+            None if !has_line_per_row => return vec![undecided],
+            None if self.has_same_rows() => calm,
+            // No line is known, so each is foreign, and only their number tells.
+            None => taken,
         };
-        let effect = format!(
-            "Lines in its files: {}",
-            found.difference_from(twin.as_ref().unwrap_or(&calm))
-        );
-        let cause = match (lost > 0, surplus > 0, self.kind()) {
-            (false, false, _) if twin.is_some() => {
-                let text = "its files depend on order or time, and equal those without a restore";
-                return Diagnosis::Same(vec![self.remark(text.into())]);
-            }
-            (true, true, _) | (false, false, _) => return undecided(),
-            (false, true, _) if !has_line_per_row => return undecided(),
-            (true, ..) => {
-                "a restore loses rows that it has taken; at a checkpoint, flush them or \
-                 keep them in state"
-            }
-            (false, true, JobSinkKind::Committing) if !self.stages_files() => {
-                "it writes lines outside of its commit, so a restore repeats them; write them to \
-                 a staging file that the commit renames"
-            }
-            (false, true, JobSinkKind::Committing) => {
-                "its commit cannot be repeated, but Flink commits again after a restore; \
-                 make it idempotent"
-            }
-            (false, true, _) => {
-                let text = format!("it has no committer, so a restore repeats rows. {effect}");
-                return Diagnosis::Same(vec![self.end_of_guarantee(text)]);
-            }
-        };
-        Diagnosis::Mistake(self.graph.mistake(self.operator(), cause.into(), effect))
+        if found == right {
+            let text = "its files depend on order or time, and equal those without a restore";
+            return vec![self.remark(text.into())];
+        }
+        let (lacking, foreign) = (right.without(&found).size(), found.foreign_to(&right));
+        // Other lines, such as headers or batches, depend on the number of files and checkpoints.
+        if !has_line_per_row && (lacking == 0 || foreign > 0) {
+            return vec![undecided];
+        }
+        // A foreign line can be a lacking one in another form, as with the time of writing.
+        let reworded = if is_verbatim { 0 } else { lacking.min(foreign) };
+        let (missing, repeated) = (lacking - reworded, found.without(&right).size() - reworded);
+        let mut all = Vec::from_iter((reworded > 0).then_some(undecided));
+        if missing + repeated > 0 {
+            let cause = self.cause_of_damage(missing > 0).into();
+            let effect = format!("Lines in its files: {}", found.difference_from(&right));
+            all.push(Diagnosis::Damage(LineDamage {
+                sink: self.name().into(),
+                expected: right.size() as u64,
+                missing: missing as u64,
+                repeated: repeated as u64,
+                has_committer: self.kind() == JobSinkKind::Committing,
+                mistake: self.graph.mistake(self.operator(), cause, effect),
+            }));
+        }
+        all
+    }
+
+    fn cause_of_damage(&self, has_lost_lines: bool) -> &'static str {
+        if has_lost_lines {
+            "a restore loses rows that it has taken; at a checkpoint, flush them or keep them in \
+             state"
+        } else if self.kind() != JobSinkKind::Committing {
+            "a restore repeats rows that it has written; write each once, when its checkpoint is \
+             complete, and none in `close`"
+        } else if self.stages_files() {
+            "its commit cannot be repeated, but Flink commits again after a restore; make it \
+             idempotent"
+        } else {
+            "it writes lines outside of its commit, so a restore repeats them; write them to a \
+             staging file that the commit renames"
+        }
     }
 }

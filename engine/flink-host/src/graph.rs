@@ -152,6 +152,12 @@ pub struct JobSource {
     /// Whether it starts at the latest offsets, or at automatically committed ones.
     #[serde(default)]
     pub has_moving_start: bool,
+    /// Whether the source of a jar has no end on a cluster.
+    #[serde(default)]
+    pub is_endless: bool,
+    /// Whether it is replaced, or is the user's own and was read once.
+    #[serde(default)]
+    pub is_stand_in: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -180,8 +186,9 @@ pub struct KafkaSinkTransactions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum JobSinkKind {
-    /// Not started: `print`, `collect`, a discarding sink, or one that the user has replaced.
+    /// Not started: `collect`, a discarding sink, or one that the user has replaced.
     Captured,
+    Printing,
     KafkaExactlyOnce,
     KafkaAtLeastOnce,
     KafkaNoGuarantee,

@@ -179,6 +179,8 @@ pub struct SentElement {
     pub bytes: String,
     /// For people; at most 200 characters.
     pub text: String,
+    /// The time of a watermark; the highest one if the channel ends or becomes idle.
+    pub watermark: Option<i64>,
 }
 
 /// A row that has reached a sink.

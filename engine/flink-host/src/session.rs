@@ -75,16 +75,6 @@ impl Session {
         self.jobs.iter().any(|job| job.number != self.job().number)
     }
 
-    /// Whether a sink of the newest job has got a row.
-    pub fn has_rows(&self) -> bool {
-        let is_own = |turn: &&Arc<Turn>| self.deployment(turn.call.task).job == self.job().number;
-        self.turns
-            .iter()
-            .filter(is_own)
-            .flat_map(|turn| &turn.answer)
-            .any(|answer| !answer.rows.is_empty())
-    }
-
     /// Returns the failure that has ended the session.
     pub fn fatal_failure(&self) -> Option<&HostFailure> {
         self.fatal_failure.as_ref()

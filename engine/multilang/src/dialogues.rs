@@ -38,6 +38,8 @@ pub(crate) enum Fact {
     Read {
         is_new: bool,
         unreplayed: Option<Arc<Vec<Value>>>,
+        /// Number of failed tuples that the spout has not emitted again.
+        failed: usize,
     },
 }
 
@@ -65,6 +67,7 @@ pub(crate) struct Life {
     /// Number of new tuples of a spout, and the time of the last one.
     taken: (u64, Instant),
     pub(crate) unreplayed: Option<Arc<Vec<Value>>>,
+    pub(crate) unreplayed_count: usize,
 }
 
 impl Life {
@@ -122,6 +125,7 @@ impl ChildJournal {
                 unanchored: Vec::new(),
                 taken: (0, at),
                 unreplayed: None,
+                unreplayed_count: 0,
             }),
             (Fact::Turn(turn), Some(life)) => {
                 life.dialogue.turns.push(Arc::clone(turn));
@@ -129,7 +133,8 @@ impl ChildJournal {
             }
             (Fact::Defect(text), Some(life)) => drop(life.defects.insert(text.clone())),
             (Fact::Unanchored(tuple), Some(life)) => life.unanchored.push(Arc::clone(tuple)),
-            (Fact::Read { is_new, unreplayed }, Some(life)) => {
+            (Fact::Read { is_new, unreplayed, failed }, Some(life)) => {
+                life.unreplayed_count = *failed;
                 let (taken, _) = life.taken;
                 life.taken = if *is_new { (taken + 1, at) } else { life.taken };
                 life.unreplayed.clone_from(unreplayed);

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Partition, Root, TaskId};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_sim::time::{Instant, Span};
 
 use super::Acker;
 use super::pending::PendingRecords;
@@ -18,6 +19,8 @@ pub(crate) struct SourceTracker {
     pub(crate) acker: Acker,
     /// Number of ticks of the message timeout so far.
     pub(crate) ticks: u64,
+    /// Time of the next tick, with the version of the goal that has grouped tasks into executors.
+    next_tick: Option<(Instant, u32)>,
     /// Offsets that the broker has confirmed as durable.
     pub(crate) committed: Vec<(Partition, u64)>,
     /// Whether the current fetch is for failed records.
@@ -37,10 +40,35 @@ impl SourceTracker {
             pending,
             acker: Acker::new(),
             ticks: 0,
+            next_tick: None,
             committed,
             is_replaying: false,
             first_partition: 0,
             max_ranges: None,
+        }
+    }
+
+    /// Returns the time until the first tick of a generation. An executor that keeps its tasks
+    /// keeps its ticks, or frequent assignments would put off the timeout for ever.
+    pub(crate) fn first_tick(&mut self, timeout: Span, env: &Env) -> Span {
+        let (now, version) = (env.cx.now(), env.assignment.goal_version);
+        self.next_tick.take_if(|(_, grouping)| *grouping != version);
+        let (due, _) = self.next_tick.get_or_insert((now + timeout, version));
+        due.since(now)
+    }
+
+    pub(crate) fn on_tick(&mut self, env: &Env) {
+        self.ticks += 1;
+        if let (Some((due, _)), Some(acking)) = (&mut self.next_tick, env.cluster.recovery.acking())
+        {
+            *due = env.cx.now() + acking.message_timeout;
+        }
+    }
+
+    /// Passes the ticks that skipped quiet time has left out.
+    pub(crate) fn pass_idle_ticks(&mut self, timeout: Span, now: Instant) {
+        if let Some((due, _)) = self.next_tick.as_mut().filter(|(due, _)| *due < now) {
+            *due += timeout * now.since(*due).as_nanos().div_ceil(timeout.as_nanos());
         }
     }
 

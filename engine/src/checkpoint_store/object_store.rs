@@ -89,8 +89,9 @@ impl ObjectStore {
     }
 
     /// Counts a request. Returns false if it exceeds the rate limit.
-    fn try_admit(&mut self, now: Instant) -> bool {
-        if now.since(self.window_start) >= self.settings.requests.per {
+    fn try_admit(&mut self, cx: &Cx) -> bool {
+        let now = cx.elapsed();
+        if now.since(self.window_start) >= cx.work_time(self.settings.requests.per) {
             (self.window_start, self.admitted_in_window) = (now, 0);
         }
         let admitted = self.admitted_in_window < self.settings.requests.records;
@@ -140,9 +141,9 @@ impl Store {
         let Some((task, generation)) = sender(&message) else {
             return self.handle_message(conn, message, cx);
         };
-        if objects.try_admit(cx.elapsed()) {
+        if objects.try_admit(cx) {
             objects.delayed.push_back((conn, message));
-            cx.set_timer(MAIN, objects.settings.latency, LATENCY_TIMER);
+            cx.set_timer(MAIN, cx.work_time(objects.settings.latency), LATENCY_TIMER);
         } else {
             // A writer that is refused has not abandoned its upload.
             if let Some(upload) = upload_of(&message).and_then(|id| objects.uploads.get_mut(&id)) {

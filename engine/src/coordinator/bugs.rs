@@ -34,4 +34,8 @@ stormglass_api::planted_bugs! {
         "a topology that was deactivated reads again after a restart",
     FAILURES_NEVER_EXPIRE = "failures-never-expire" from "a rate without a window":
         "the restart strategy `failure-rate` counts failures older than its interval",
+    REBALANCE_KEEPS_WORKERS = "rebalance-keeps-workers" from "an option that is not passed on":
+        "a rebalance ignores the requested number of workers",
+    ACTIVATION_ONLY_CONFIRMED = "activation-only-confirmed" from "an answer before its effect":
+        "the leader confirms an activation or a deactivation, and does not propose it",
 }

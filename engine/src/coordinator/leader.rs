@@ -43,6 +43,8 @@ use crate::recovery;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
 const RECONNECT_DELAY: Span = Span::millis(200);
+/// Time without workers or services after which a leader lets another coordinator try.
+const CUT_OFF_TIMEOUT: Span = Span::secs(15);
 /// Bit that distinguishes the ids of the leader's own reads from those of clients.
 const GENERATION_READ: u64 = 1 << 63;
 
@@ -61,6 +63,8 @@ pub(super) struct Leader {
     pub(super) recovery: Box<dyn CoordinatorRecovery>,
     alignment: WatermarkAlignment,
     monitor_timer: TimerId,
+    /// Time since which this leader lacks the workers or the services for a generation.
+    cut_off_since: Option<Instant>,
     /// Planted bug: this leader ignores the failures that earlier leaders have counted.
     forgets_failures: bool,
 }
@@ -108,7 +112,18 @@ impl Leader {
         }
         let forgets_failures = failures.count > 0 && env.cx.bug(bugs::FAILURES_FORGOTTEN);
         let alignment = WatermarkAlignment::default();
-        (job, Leader { staffing, files, recovery, alignment, monitor_timer, forgets_failures })
+        (
+            job,
+            Leader {
+                staffing,
+                files,
+                recovery,
+                alignment,
+                monitor_timer,
+                cut_off_since: None,
+                forgets_failures,
+            },
+        )
     }
 
     /// Steps down and closes all connections, so that peers look for the next leader.
@@ -120,13 +135,16 @@ impl Leader {
         }
         self.recovery.on_leadership_lost(env);
         env.cx.cancel_timer(self.monitor_timer);
+        self.staffing.blocklist.probes().for_each(|conn| env.cx.close(conn));
         let resources = env.job.resources.iter().filter_map(|resource| resource.conn);
         env.job.workers.values().copied().chain(resources).for_each(|conn| env.cx.close(conn));
     }
 
     pub(super) fn is_idle(&self, job: &Job) -> bool {
-        let is_stable =
-            job.stage == Stage::Running && self.staffing.is_stable() && self.recovery.is_idle();
+        let is_stable = job.stage == Stage::Running
+            && self.staffing.is_stable()
+            && self.staffing.blocklist.is_empty()
+            && self.recovery.is_idle();
         (is_stable || job.stage == Stage::Stopped) && self.files.replication.is_idle()
     }
 
@@ -148,6 +166,11 @@ impl Leader {
         match event {
             Event::Datagram { from, message } => self.on_heartbeat(from, &message, env),
             Event::Received { conn, peer, message } => self.on_message(conn, peer, message, env),
+            Event::Opened { conn, .. } if self.staffing.blocklist.probes().any(|it| it == conn) => {
+                env.cx.close(conn);
+                self.staffing.blocklist.on_probe_ended(conn, true, env.cx.now());
+                self.staffing.evict_blocked(env);
+            }
             Event::Opened { conn, .. } => self.on_resource_opened(conn, env),
             Event::Closed { conn, peer, .. } => self.on_closed(conn, peer, env),
             Event::Timer { timer, token } => self.on_timer(timer, token, env),
@@ -210,6 +233,10 @@ impl Leader {
                 }
             }
             Message::SourceTime { .. } => {}
+            Message::Unreachable { peer: target } => {
+                let is_worker = self.staffing.slots.contains_key(&target);
+                self.staffing.blocklist.on_report(peer, target, is_worker, env.cx);
+            }
             Message::Shutdown => {
                 self.staffing.suspect(peer, Suspicion::Shutdown, env);
                 self.reconcile(env);
@@ -246,6 +273,7 @@ impl Leader {
     }
 
     fn on_closed(&mut self, conn: ConnId, peer: NodeId, env: &mut Env) {
+        self.staffing.blocklist.on_probe_ended(conn, false, env.cx.now());
         if let Some(at) = env.job.resources.iter().position(|link| link.conn == Some(conn)) {
             let resource = &mut env.job.resources[at];
             (resource.conn, resource.open) = (None, false);
@@ -453,8 +481,28 @@ impl Leader {
         self.recovery.on_monitor_tick(env);
         self.files.check_replicas(env);
         self.staffing.check_load(env);
+        self.staffing.needs_scale_check |= self.staffing.blocklist.expire(now);
         self.staffing.check_scale_out(env);
         self.reconcile(env);
+        if env.cluster().control.replacement.has_blocklist {
+            self.transfer_if_cut_off(env);
+        }
+    }
+
+    /// Passes leadership on if this leader cannot start a generation. Raft alone keeps any leader
+    /// that reaches a quorum.
+    fn transfer_if_cut_off(&mut self, env: &mut Env) {
+        let has_worker =
+            env.job.workers.keys().any(|node| !self.staffing.blocklist.is_cut_off(*node));
+        if env.job.stage == Stage::Stopped || has_worker && can_fence(env, |link| link.open) {
+            self.cut_off_since = None;
+            return;
+        }
+        let now = env.cx.now();
+        if now >= *self.cut_off_since.get_or_insert(now) + CUT_OFF_TIMEOUT {
+            // The next tick tries again if the transfer is refused, or if its target is down.
+            let _ = env.log.replica.transfer_past(env.cx.random(), env.cx);
+        }
     }
 
     /// Collects the facts, runs [`decide`], and starts the resulting action.
@@ -823,9 +871,14 @@ fn checkpoint_to_restore(env: &mut Env) -> Option<Arc<CompletedCheckpoint>> {
 /// Whether older generations can no longer have an effect. Enough stores must be fenced that every
 /// write pipeline contains one; deployment does not wait for every store or broker.
 fn is_fencing_complete(env: &Env) -> bool {
-    let (cluster, current) = (env.cluster(), env.generation());
+    can_fence(env, |link| link.fenced_generation == env.generation())
+}
+
+/// Whether the selected resources suffice to fence off a generation.
+fn can_fence(env: &Env, is_selected: impl Fn(&ResourceLink) -> bool) -> bool {
+    let cluster = env.cluster();
     let count_fenced = |nodes: &[NodeId]| {
-        let resources = env.job.resources.iter().filter(|link| link.fenced_generation == current);
+        let resources = env.job.resources.iter().filter(|link| is_selected(link));
         resources.filter(|resource| nodes.contains(&resource.node)).count()
     };
     count_fenced(&cluster.stores) >= cluster.fence_quorum()

@@ -181,11 +181,17 @@ impl Replica {
     /// # Errors
     /// As [`Raft::transfer`], and if there is no other voter.
     pub fn transfer(&mut self, cx: &mut Cx) -> Result<(), RaftRefusal> {
+        self.transfer_past(0, cx)
+    }
+
+    /// Like [`Self::transfer`], but skips this number of voters, in a circle.
+    pub(super) fn transfer_past(&mut self, skipped: u64, cx: &mut Cx) -> Result<(), RaftRefusal> {
         let now = self.now(cx);
         let transfer = |raft: &mut Raft, out: &mut Vec<RaftOutput>| {
             let (me, voters) = (raft.id(), raft.membership().voters.clone());
-            let mut others = voters.iter().filter(|id| **id != me);
-            let next = others.clone().find(|id| **id > me).or(others.next());
+            let later = voters.iter().filter(|id| **id > me);
+            let others = Vec::from_iter(later.chain(voters.iter().filter(|id| **id < me)));
+            let next = skipped.checked_rem(others.len() as u64).map(|index| others[index as usize]);
             raft.transfer(*next.ok_or(RaftRefusal::BadMembership)?, now, out)
         };
         self.with_raft(transfer).unwrap_or(Err(RaftRefusal::NotLeader(None)))

@@ -20,6 +20,7 @@ use super::detector::Heartbeats;
 use super::env::{Env, MetadataLog};
 use super::rebalance::{self, LoadMeter};
 use super::schedule;
+use super::schedule::blocklist::Blocklist;
 use crate::coordinator::bugs;
 use crate::supervisor;
 
@@ -29,6 +30,7 @@ pub(super) struct WorkerPool {
     pub(super) slots: SortedMap<NodeId, Slot>,
     supervisors: SortedMap<NodeId, Heartbeats>,
     pub(super) meter: LoadMeter,
+    pub(super) blocklist: Blocklist,
     /// Progress of replacing the running generation by one that follows the goal.
     pub(super) rebalancing: Option<Rebalance>,
     is_load_rebalance: bool,
@@ -63,6 +65,7 @@ impl WorkerPool {
             slots: SortedMap::new(),
             supervisors: SortedMap::new(),
             meter: LoadMeter::new(window),
+            blocklist: Blocklist::default(),
             rebalancing: None,
             is_load_rebalance: false,
             is_scale_out: false,
@@ -183,6 +186,19 @@ impl WorkerPool {
         env.cx.observe(Observation::Suspected { node, reason });
         if matches!(stage, Stage::Fencing | Stage::Deploying) {
             env.cx.probe(Probe::FailedWhileDeploying);
+        }
+    }
+
+    /// Has the next monitor tick take the tasks from the workers that the blocklist excludes.
+    pub(super) fn evict_blocked(&mut self, env: &Env) {
+        let mut ready = usable_slots(env.log);
+        ready.retain(|node| env.job.workers.contains_key(node));
+        let allowed = self.blocklist.allowed(&ready);
+        ready.retain(|node| {
+            !allowed.contains(node) && granted_incarnation(env.log, *node).is_some()
+        });
+        for (node, slot) in self.slots.iter_mut() {
+            slot.is_reported_lost |= ready.contains(node);
         }
     }
 
@@ -316,6 +332,7 @@ impl WorkerPool {
     }
 
     fn plan(&self, workers: &[NodeId], log: &MetadataLog) -> (Vec<NodeId>, Vec<TaskId>) {
+        let workers = &self.blocklist.allowed(workers)[..];
         let (topology, goal) = (&log.cluster.topology, log.metadata.goal());
         let components = topology.components().iter().map(|component| {
             let executors = goal.executors.get(&component.id).copied();

@@ -150,11 +150,15 @@ impl TaskRecovery for AckingTask {
         if self.steps.is_some() && (component.is_external || component.tick.is_some()) {
             env.set_timer(runtime.id, Span::ZERO, TaskTimer::BoltTick);
         }
-        if matches!(runtime.role, Role::Source(_)) && env.cluster.recovery.tracks_tuples() {
+        if let Role::Source(source) = &mut runtime.role
+            && env.cluster.recovery.tracks_tuples()
+        {
             env.set_timer(runtime.id, acking.commit_interval, TaskTimer::Commit);
             // One task sets the tick for its whole executor.
             if env.lane(runtime.id).0 == runtime.id.0 {
-                env.set_timer(runtime.id, acking.message_timeout, TaskTimer::Tick);
+                let (tracker, timeout) = (source.tracker.as_mut(), acking.message_timeout);
+                let delay = tracker.map_or(timeout, |tracker| tracker.first_tick(timeout, env));
+                env.set_timer(runtime.id, delay, TaskTimer::Tick);
             }
         }
         repeat_status(runtime, env);

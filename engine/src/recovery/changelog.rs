@@ -57,8 +57,13 @@ pub(crate) struct ChangelogTask {
 
 impl ChangelogTask {
     fn send(&self, task: TaskId, request: ChangelogRequest, env: &mut Env) {
+        let packet_size = env.cluster.store.packet.0;
         let mut client = env.changelog_client(task);
-        client.send_to(client.nodes()[self.refusals % client.nodes().len()], request);
+        let broker = client.nodes()[self.refusals % client.nodes().len()];
+        if let ChangelogRequest::Commit(transaction) = &request {
+            transaction.packets(packet_size).for_each(|packet| client.send_to(broker, packet));
+        }
+        client.send_to(broker, request);
     }
 
     /// Subscribes to the task's inbox, and requests its state if the local one is missing or stale.
@@ -69,11 +74,13 @@ impl ChangelogTask {
             env.cx.probe(Probe::TransactionExpired);
             replace_runtime(runtime, env);
         } else if runtime.progress.is_none()
+            && env.cluster.state.local_recovery
             && matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
             && let Some((transactions, state)) = local_changelog::read(task, env)
         {
             env.cx.probe(Probe::LocalStateTaken);
             restore_state(transactions, &state, runtime, env);
+            runtime.has_local_copy = true;
         }
         let can_reuse_state = !is_replicated || !is_source(&runtime.role);
         // A standby's uncommitted changes will never be committed.
@@ -142,11 +149,21 @@ impl ChangelogTask {
         let changes =
             Snapshot { increment: Some(changes.increment.unwrap_or_default()), ..changes };
         let mut key_weight = env.cluster.topology.bytes_per_key().map(|size| size.0);
+        // With `bytes-per-key`, a key stands for many, of which only one has changed.
+        let mut changed_bytes =
+            if key_weight.is_some() { changes.encoded_size() } else { changes.changed_size() };
+        let component = env.component(runtime.id).id;
         if let Role::Bolt(bolt) = &mut runtime.role
             && has_declared_size(runtime.id, env.cluster)
-            && let Some(keys @ 1..) = bolt.states.keyed.as_ref().map(|state| state.keys())
         {
-            key_weight = Some(bolt.states.keyed_size().div_ceil(keys));
+            let keyed_size = bolt.states.keyed_size();
+            if let Some(keys @ 1..) = bolt.states.keyed.as_ref().map(|state| state.keys()) {
+                key_weight = Some(keyed_size.div_ceil(keys));
+            }
+            if let Some(bytes) = env.cluster.changes_per_tuple.get(&component) {
+                let tuples = progress.consumed.tuples - progress.committed.tuples;
+                changed_bytes = bytes.saturating_mul(tuples).min(keyed_size.max(changed_bytes));
+            }
         }
         let has_consumed = progress.consumed != progress.committed;
         let offset = match has_consumed && env.cx.bug(bugs::POSITION_BEHIND_STATE) {
@@ -157,13 +174,14 @@ impl ChangelogTask {
         progress.committed_positions = changes.positions.clone();
         let transaction = Arc::new(TaskTransaction {
             task: runtime.id,
-            component: env.component(runtime.id).id,
+            component,
             number: progress.transactions,
             incarnation: progress.incarnation,
             inbox_offset: offset,
             emitted: core::mem::take(&mut progress.emitted),
             records: core::mem::take(&mut progress.records),
             changes,
+            changed_bytes,
             key_weight,
         });
         progress.transactions += 1;
@@ -217,7 +235,7 @@ impl TaskRecovery for ChangelogTask {
         }
         let is_starting = !runtime.is_ready();
         if is_starting {
-            let missed = read.missed.iter().map(|update| update.changes.changed_size());
+            let missed = read.missed.iter().map(|update| update.changed_bytes);
             load_received(runtime.id, missed.sum(), env.cx.now(), env);
         }
         if let Some(state) = &read.state {
@@ -410,6 +428,6 @@ fn apply_transaction(transaction: &TaskTransaction, runtime: &mut TaskRuntime, e
 /// Appends a durable transaction to the local changelog, if there is one.
 fn append_local(progress: &mut ChangelogProgress, durable: &TaskTransaction, env: &mut Env) {
     if let Some(local) = &mut progress.local {
-        local.append(durable.number, durable.inbox_offset, &durable.changes, env);
+        local.append(durable, env);
     }
 }

@@ -78,6 +78,10 @@ stormglass_api::planted_bugs! {
         "a bolt sees a new watermark only with the next batch, and counts late tuples",
     SOURCE_TIME_FORGOTTEN = "source-time-forgotten" from "FLINK-5601, for sources":
         "a restored source has forgotten the highest event time of its partitions",
+    DRAIN_ENDS_ONE_PARTITION = "drain-ends-one-partition" from "a last watermark for one split":
+        "a drained source ends only its first partition, so the last windows never close",
+    IDLENESS_SKIPPED = "idleness-skipped" from "a deadline that has no timer":
+        "a source lets quiet time be skipped in which a partition becomes idle, so rows are late",
     END_OF_INPUT_MISSED = "end-of-input-missed" from "a bounded input without a last watermark":
         "a source does not report the end of its input, and the last windows stay open",
     OUTDATED_ROWS_READ = "outdated-rows-read" from "an LSM tree with an old list of files":
@@ -104,4 +108,6 @@ stormglass_api::planted_bugs! {
     WRITES_PASS_BARRIERS = "writes-pass-barriers" from "a write beside the flow of tuples":
         "a task executes what others write to its state even if the channel waits for a barrier, \
          so that it counts again after a restart",
+    LOCAL_STATE_OVERLOOKED = "local-state-overlooked" from "a range that ends too early":
+        "a task does not look for the local snapshot of the last generation, and downloads it",
 }

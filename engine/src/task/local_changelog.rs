@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::TaskId;
-use stormglass_cluster::message::topics::{InboxOffset, TopicState};
+use stormglass_cluster::message::topics::{InboxOffset, TaskTransaction, TopicState};
 use stormglass_cluster::model::changelog::Changelog;
 use stormglass_cluster::model::frame::{FrameEncoder, read_frame};
 use stormglass_cluster::model::snapshot::Snapshot;
@@ -84,20 +84,16 @@ impl LocalChangelog {
             return Some(local);
         }
         let bytes_per_key = env.cluster.topology.bytes_per_key().map(|size| size.0);
-        let data = local.encode_frame(state.inbox_offset, &state.snapshot, bytes_per_key);
+        let size = state.snapshot.state_size();
+        let data = local.encode_frame(state.inbox_offset, &state.snapshot, size, bytes_per_key);
         local.state_bytes = local.frames.offset;
         replace_file(task, &local.file, data, env);
         Some(local)
     }
 
     /// Appends a durable transaction, and compacts the file if it has grown too large.
-    pub(crate) fn append(
-        &mut self,
-        number: u64,
-        offset: InboxOffset,
-        changes: &Snapshot,
-        env: &mut Env,
-    ) {
+    pub(crate) fn append(&mut self, durable: &TaskTransaction, env: &mut Env) {
+        let TaskTransaction { number, inbox_offset: offset, ref changes, .. } = *durable;
         if number != self.next_transaction {
             // The initial state already includes this transaction.
             return;
@@ -106,7 +102,7 @@ impl LocalChangelog {
         if let Some(store) = &mut self.embedded {
             return store.commit(self.task, &self.file, number + 1, offset, changes, env);
         }
-        let data = self.encode_frame(offset, changes, None);
+        let data = self.encode_frame(offset, changes, durable.changed_bytes, None);
         env.cx.disk(env.lane(self.task), DiskOp::Append { file: self.file.clone(), data });
         if self.frames.offset > COMPACTION_RATIO * self.state_bytes.max(MIN_STATE_BYTES)
             && let Some((transactions, state)) = read(self.task, env)
@@ -120,14 +116,12 @@ impl LocalChangelog {
         &mut self,
         inbox_offset: InboxOffset,
         changes: &Snapshot,
+        size: u64,
         bytes_per_key: Option<u64>,
     ) -> Payload {
-        let encoded = changes.encode();
-        let changes = encoded.bytes().to_vec();
-        // Simulated size that has no real bytes. Changes count with their actual size.
-        let is_full_state = self.frames.offset == 0;
-        let size = if is_full_state { encoded.size() } else { 0 };
-        let rest = size.saturating_sub(changes.len() as u64);
+        // Simulated size that has no real bytes.
+        let rest = size.saturating_sub(changes.encoded_size());
+        let changes = changes.encode().bytes().to_vec();
         let transactions = self.next_transaction;
         let entry = FrameEntry { transactions, inbox_offset, changes, bytes_per_key };
         let frame = self.frames.next_frame(entry.changes.len() + 64, |out| entry.put(out));

@@ -270,7 +270,7 @@ fn load_in_parallel(task: TaskId, bytes: u64, download: Span, env: &mut Env) {
     let (lane, millis) = (env.lane(task), load_time(bytes, env).as_millis());
     let load = Token::Load(lane, u32::try_from(millis).unwrap_or(u32::MAX));
     env.cx.set_timer(lane, Span::ZERO, load.pack());
-    env.cx.set_timer(lane, download, Token::Restored.pack());
+    env.cx.set_timer(lane, env.cx.work_time(download), Token::Restored.pack());
     *env.restoring_tasks += 2;
 }
 

@@ -40,6 +40,8 @@ pub(crate) struct TaskRuntime {
     pub(crate) stage: RestoreStage,
     /// Whether the task has kept its state from an older generation.
     is_continued: bool,
+    /// Whether the task has opened its state in place, on the local disk.
+    pub(crate) has_local_copy: bool,
     /// Progress of the task, if it keeps a changelog.
     pub(crate) progress: Option<ChangelogProgress>,
 }
@@ -103,7 +105,16 @@ impl TaskRuntime {
         // Custom groupings are user code.
         let outbox = env.call(id, |env| Outbox::new(component, id, env));
         let (uploads, stage) = (SnapshotUploads::new(id), RestoreStage::Recovering);
-        TaskRuntime { id, role, outbox, uploads, stage, is_continued: false, progress: None }
+        TaskRuntime {
+            id,
+            role,
+            outbox,
+            uploads,
+            stage,
+            is_continued: false,
+            has_local_copy: false,
+            progress: None,
+        }
     }
 
     /// Takes over the task's state from an older generation. In-flight data is lost.
@@ -142,8 +153,8 @@ impl TaskRuntime {
         self.stage = RestoreStage::Ready;
         let (task, generation, attempt) = (self.id, env.generation, env.attempt);
         if let Role::Bolt(bolt) = &self.role {
-            let bytes =
-                if self.is_continued { 0 } else { bolt.states.declared_bytes(task, env.cluster) };
+            let is_in_place = self.is_continued || self.has_local_copy;
+            let bytes = if is_in_place { 0 } else { bolt.states.declared_bytes(task, env.cluster) };
             env.cx.detail(&StateLoaded { task, bytes });
         }
         if core::mem::take(&mut self.is_continued) {

@@ -149,7 +149,7 @@ impl SnapshotUploads {
         }
         let mut unconfirmed = None;
         let inline = matches!(env.cluster.state.backend, StateBackend::Memory);
-        if inline && bytes > MAX_MEMORY_STATE_BYTES {
+        if inline && bytes > MAX_MEMORY_STATE_BYTES * env.cx.speed() {
             env.cx.probe(Probe::MemoryRefused);
             return self.decline(checkpoint, AbortReason::Declined, env);
         }

@@ -152,6 +152,9 @@ impl Source {
         if let Some(time) = &mut self.time {
             time.on_continued();
         }
+        if let (Some(tracker), Some(acking)) = (&mut self.tracker, env.cluster.recovery.acking()) {
+            tracker.pass_idle_ticks(acking.message_timeout, env.cx.now());
+        }
         if self.shares_queue() {
             self.fail_pending(env);
         } else if self.has_pending_records() && env.cx.bug(bugs::PENDING_FORGOTTEN) {
@@ -311,17 +314,21 @@ impl Source {
         !self.is_fetching && !self.is_poll_timer_set && !self.is_stopped
     }
 
-    pub(crate) fn wait(&self) -> Option<Wait> {
+    pub(crate) fn waits(&self) -> Vec<Wait> {
         if self.is_stopped || self.is_inactive {
-            return Some(Wait::Operation { is_stopped: self.is_stopped });
+            return [Wait::Operation { is_stopped: self.is_stopped }].into();
         }
+        let mut waits = Vec::new();
         if self.is_fetching {
-            return Some(Wait::Fetch { next: self.positions.first().copied() });
+            waits.extend(self.positions.iter().map(|next| Wait::Fetch { next: Some(*next) }));
+            waits.extend(self.positions.is_empty().then_some(Wait::Fetch { next: None }));
         }
-        let records = &self.tracker.as_ref()?.pending;
-        let (pending, failed) =
-            (records.in_flight_count() as u64, records.replay_queue().len() as u64);
-        (pending + failed > 0).then_some(Wait::Acks { pending, failed })
+        if let Some(records) = self.tracker.as_ref().map(|tracker| &tracker.pending) {
+            let (pending, failed) =
+                (records.in_flight_count() as u64, records.replay_queue().len() as u64);
+            waits.extend((pending + failed > 0).then_some(Wait::Acks { pending, failed }));
+        }
+        waits
     }
 
     /// Returns the time from which a poll has an effect even if no record arrives.
@@ -700,7 +707,7 @@ impl Source {
     /// Advances the message timeout by one tick, and fails the records that have timed out.
     pub(crate) fn on_timeout_tick(&mut self, env: &mut Env) {
         let Some(tracker) = &mut self.tracker else { return };
-        tracker.ticks += 1;
+        tracker.on_tick(env);
         if !tracker.acker.has_expiring() || !env.cx.bug(bugs::ACKER_WITHOUT_TICKS) {
             tracker.acker.rotate();
         }

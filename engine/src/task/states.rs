@@ -227,11 +227,7 @@ impl States {
         self.report_saved(task, None, env);
         let changed = self.keyed().map_or(Vec::new(), |keyed| {
             let keys = keyed.take_changes();
-            let mut changed = keyed.delta(&keys);
-            for group in &mut changed {
-                group.data = group.data.clone().with_logical_size(group.data.bytes().len() as u64);
-            }
-            changed
+            keyed.delta(&keys)
         });
         let operator = self.operator.as_mut().map(OperatorState::snapshot);
         let increment = Some(Increment { changed, ..Increment::default() });

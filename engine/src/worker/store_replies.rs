@@ -3,7 +3,6 @@
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::files::Replicas;
-use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::store_client::UploadStatus;
 
 use super::Worker;
@@ -78,7 +77,6 @@ fn report_unreadable(task: &Task, env: &mut Env) {
             env.send_to_coordinator(Message::Unreadable { checkpoint, generation, task });
         }
         None => {
-            env.cx.detail(&Detail::StateUnreadable { generation: env.generation });
             let store = env.cluster.stores[0];
             env.report_broken(store, None);
         }

@@ -15,6 +15,7 @@ use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::fetch::Records;
 use stormglass_cluster::message::lookup::LookupResponse;
 use stormglass_cluster::message::store::GetDone;
+use stormglass_cluster::message::topics::ChangePacket;
 use stormglass_cluster::message::{Data, Message};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::AbortReason;
@@ -204,6 +205,9 @@ impl Task {
             self.recovery.on_changelog_lost(self.runtime.id, env);
             return Ok(());
         };
+        if message.body::<ChangePacket>().is_some() {
+            return Ok(());
+        }
         let read = message.body().expect("the broker sends nothing else");
         let was_ready = self.runtime.is_ready();
         let woken = self.recovery.on_topic_read(read, &mut self.runtime, env);
@@ -365,9 +369,11 @@ impl Task {
             RestoreStage::Ready if self.recovery.may_execute() => {}
             _ => return [Wait::Recovery].into(),
         }
+        let mut waits = Vec::new();
         let (own, barrier, has_work) = match role {
             Role::Source(source) => {
-                (source.wait(), None, source.is_idle() && !source.is_finished())
+                waits = source.waits();
+                (None, None, source.is_idle() && !source.is_finished())
             }
             Role::Bolt(bolt) => {
                 let lacks_rows = bolt.inputs.has_next() && !bolt.has_ready_batch();
@@ -376,7 +382,8 @@ impl Task {
             Role::Sink(sink) => (sink.wait(), sink.inputs.wait(), sink.inputs.has_next()),
         };
         let work = (has_work && self.is_runnable(recovery)).then_some(Wait::Thread);
-        [own, barrier, work, outbox.wait(), uploads.wait()].into_iter().flatten().collect()
+        waits.extend([own, barrier, work, outbox.wait(), uploads.wait()].into_iter().flatten());
+        waits
     }
 
     fn may_execute(&self, env: &mut Env) -> bool {

@@ -4,7 +4,7 @@
 //! verdict. A number that varies has a [`distribution`]. Tests need no more than that.
 //!
 //! The `command` runs each `subject` within its `limits`, shrinks its `failures`, and writes a
-//! report as a `page` and as `junit` XML. It keeps the rows and a `manifest` in a `folder`;
+//! report as a `page`. It keeps the rows and a `manifest` in a `folder`;
 //! `merge` combines the folders of shards.
 
 #[cfg(feature = "cli")]
@@ -16,8 +16,6 @@ pub mod distribution;
 mod failures;
 #[cfg(feature = "cli")]
 pub mod folder;
-#[cfg(feature = "cli")]
-mod junit;
 #[cfg(feature = "cli")]
 mod limits;
 #[cfg(feature = "cli")]

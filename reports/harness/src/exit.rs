@@ -5,6 +5,8 @@ use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
+use stormglass_runner::verdict::Verdict;
+
 use crate::output::{self, Unwritable};
 use crate::text::page::Style;
 
@@ -76,6 +78,16 @@ impl ExitStatus {
 
     pub const fn code(self) -> u8 {
         self as u8
+    }
+}
+
+impl From<Verdict> for ExitStatus {
+    fn from(verdict: Verdict) -> Self {
+        match verdict {
+            Verdict::Holds => ExitStatus::Holds,
+            Verdict::CouldNotJudge => ExitStatus::CouldNotJudge,
+            Verdict::Hazard | Verdict::Broken => ExitStatus::Broken,
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 //! The harness is in [`protocol`]. The stream engine's program shares all other modules:
 //!
 //! - Commands: [`campaign`] and `shrink`, which save a failure in a [`case_file`].
+//! - The [`report`] of any command, with a renderer for each format.
 //! - Files: atomic [`output`], `html` pages, and `export` formats.
 //! - Programs: the `values` of arguments, [`text`] for a terminal, [`shell`] commands, [`stderr`],
 //!   `help`, `progress`, `signals`, [`exit`].
@@ -26,6 +27,7 @@ pub mod output;
 #[cfg(feature = "cli")]
 pub mod progress;
 pub mod protocol;
+pub mod report;
 pub mod shell;
 #[cfg(feature = "cli")]
 pub mod shrink;

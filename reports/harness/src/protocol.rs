@@ -231,7 +231,9 @@ impl Harness {
     fn verdict(&self, tally: &Tally) -> (ExitStatus, String) {
         let summary =
             CampaignSummary { tallies: vec![tally], stop_reason: None, max_unjudged: Share(0) };
-        (summary.verdict().0, summary.text(self.terminal) + &summary.coverage(self.terminal))
+        let mut page = summary.page();
+        summary.add_coverage(&mut page, self.terminal);
+        (page.exit, page.text(self.terminal))
     }
 
     fn check_first(&self, seeds: &Range<u64>) -> Result<(), CommandError> {

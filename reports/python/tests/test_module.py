@@ -133,16 +133,21 @@ def test_a_failure_shows_the_difference_and_a_command_that_repeats_it(program, s
     assert again.stdout.startswith(result.report)
 
 
-def test_a_run_that_is_not_judged_fails(program, script):
-    job = script(query="SELECT * FROM t WHERE id > 1")
+def test_a_run_that_is_not_judged_fails(program):
     with pytest.raises(Failure, match="not judged"):
+        program.run("word-count", options=["--set=limits.events=1000"])
+
+
+def test_a_run_without_rows_warns_unless_none_are_expected(program, script):
+    job = script(query="SELECT * FROM t WHERE id > 1")
+    with pytest.warns(JobWarning, match="no sink got a row|published nothing"):
         program.run(job, inputs={"t": [{"id": 1}]})
     assert program.run(job, inputs={"t": [{"id": 1}]}, expected={"o": []}).rows == {"o": []}
 
 
 def test_expected_rows_that_were_not_compared_fail(program):
     settings = ["recovery=acking", "guarantee=at-least-once", "input.csv.limit=2000"]
-    options = [f"--set={setting}" for setting in settings]
+    options = [f"--set={setting}" for setting in settings] + ["--allow=lost-state"]
     (program.folder / "rows.jsonl").touch()
     with pytest.raises(Failure, match="`publish` was not compared"):
         program.run("flight-delays", expected={"publish": "rows.jsonl"}, options=options)
@@ -179,9 +184,9 @@ def test_upgrade(program):
 
 
 def test_warnings_reach_the_test(program, script):
-    job = script(source=JSON + ", 'json.ignore-parse-errors' = 'true'")
+    job = script(source=JSON + ", 'scan.startup.mode' = 'latest-offset'")
     with pytest.warns(JobWarning):
-        program.run(job, inputs={"t": ['{"id": 1}', "no JSON"]})
+        program.run(job, inputs={"t": ['{"id": 1}']})
 
 
 def test_another_version_of_the_json_is_refused(program, monkeypatch):

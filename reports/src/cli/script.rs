@@ -43,6 +43,8 @@ pub struct ScriptArgs {
     pub flink_config: Option<PathBuf>,
     /// Accept a hazard, e.g. ttl, or ttl:SINK in one sink; may be repeated
     ///
+    /// A rule that loses, alters or repeats data takes a place and a limit, e.g. late-rows=3 or
+    /// parse-errors:orders=1%.
     /// NAME can also be an input that is not simulated, or unaudited:SINK. The name of a known
     /// defect of Flink turns its warning off, and flink-defects all of these.
     #[arg(long = "allow", value_name = "NAME", value_delimiter = ',')]

@@ -1,9 +1,8 @@
 use clap::CommandFactory;
-use stormglass_scenarios::outcome::{Cause, Verdict, Why};
+use stormglass_scenarios::outcome::Verdict;
 
 use super::values::{jobs, seed, seeds, shard, wall};
 use super::{Cli, ExitStatus};
-use crate::command::result::exit_status;
 
 #[test]
 fn the_arguments_fit_together() {
@@ -70,9 +69,9 @@ fn times_have_units() {
 #[test]
 fn a_verdict_decides_the_exit_code() {
     let codes = [
-        exit_status(&Verdict::Holds),
-        exit_status(&Verdict::Broken { violations: Vec::new() }),
-        exit_status(&Verdict::not_judged(Cause::Vacuous, Why::NeverDisturbed)),
+        Verdict::Holds.into(),
+        Verdict::Broken.into(),
+        Verdict::CouldNotJudge.into(),
         ExitStatus::Usage,
         ExitStatus::Internal,
         ExitStatus::Unwritable,

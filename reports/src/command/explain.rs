@@ -22,9 +22,9 @@ use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
-use super::flink::finding_file::FindingRequest;
 use super::flink::saved_job::Detail;
 use super::progress::StatusLine;
+use super::replay::FindingRequest;
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
@@ -385,7 +385,7 @@ impl Explanation<'_> {
             self.shows_all || !records_suffice && steps.is_empty() && !is_standstill_explained;
         let query_lines = if self.shows_all { usize::MAX } else { QUERY_LINES };
         join_sections([
-            failure::page(&self.report) + &terminal.details(|| self.job_line()),
+            failure::section(&self.report).text(terminal) + &terminal.details(|| self.job_line()),
             words::unless_empty(&terminal.heading("What is wrong"), &differences.join("\n"), ""),
             self.query.iter().map(|query| query.render(query_lines, terminal)).collect::<String>(),
             steps,
@@ -401,7 +401,8 @@ impl Explanation<'_> {
             if shows_chain { self.chain_section() } else { String::new() },
             self.faults_section(),
             if shows_curve { self.curve_section() } else { String::new() },
-            self.report.footer(),
+            self.report.identity().text(terminal)
+                + &terminal.rerun("replay", self.report.rerun_command),
         ])
     }
 
@@ -411,7 +412,7 @@ impl Explanation<'_> {
         let components =
             Vec::from_iter(topology.in_order().map(|component| component.name.as_str())).join(", ");
         let text = format!("{components}; {} by {}", scenario.guarantee, scenario.recovery.name());
-        labelled("job", &text, 2, 12, terminal)
+        labelled("job", &text, 2, 14, terminal)
     }
 
     fn operations_section(&self) -> String {

@@ -1,7 +1,6 @@
 //! The commands about jobs of Flink.
 
 pub mod check;
-pub(crate) mod finding_file;
 pub mod import;
 pub mod review;
 pub(crate) mod saved_job;

@@ -132,7 +132,8 @@ const PYTHON: PlainTemplate = PlainTemplate {
 
 const JAVA: PlainTemplate = PlainTemplate {
     files: files!("java": "README.md", "pom.xml", "orders.jsonl",
-        "src/main/java/example/OrderCounts.java", "src/test/java/example/FaultsIT.java"),
+        "src/main/java/example/OrderCounts.java", "src/test/java/example/FaultsIT.java",
+        "src/test/snapshots/rows.txt", "src/test/snapshots/story.txt"),
     gitignore: "/target\n/stormglass-runs\n",
     contents: "a Flink job from Kafka to Kafka, its input, and a test",
     environment: "with a JDK 17 or later and Maven",

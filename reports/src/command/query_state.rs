@@ -10,15 +10,15 @@ use stormglass_format::scenario::{Override, ScenarioScript};
 use stormglass_harness::help::heading;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_reference_sql::{StaticTable, select};
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::{ComponentTable, Run, Setup};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
-use crate::command::result::{CommandResult, ExitStatus, exit_status};
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::page::{Table, Terminal};
 use crate::shell;
 use crate::summary::Report;
@@ -117,10 +117,7 @@ pub fn query_state(
 
 /// Returns the exit status as `run` does, except that a run in which no fault took effect succeeds.
 fn status_of(outcome: &RunOutcome) -> ExitStatus {
-    match &outcome.verdict {
-        Verdict::CouldNotJudge(unjudged) if unjudged.cause == Cause::Vacuous => ExitStatus::Holds,
-        verdict => exit_status(verdict),
-    }
+    if outcome.holds_or_is_vacuous() { ExitStatus::Holds } else { outcome.verdict.into() }
 }
 
 fn state_table(ComponentTable { name, columns, rows }: ComponentTable) -> StaticTable {

@@ -21,7 +21,7 @@ use stormglass_verdict::finding::Invariant;
 
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
-use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::command::{panics, snapshot};
 use crate::export::OutputArgs;
 use crate::files::settings::{input_setting, topic_setting};
@@ -236,9 +236,12 @@ pub(super) fn print_panic_location(outcome: &RunOutcome) {
 
 /// Renders the report in the requested form, and compares or stores its snapshots.
 fn command_result(report: &Report<'_>, args: &RunArgs) -> Result<CommandResult, Diagnostic> {
-    let mut result = CommandResult::new(String::new(), exit_status(&report.outcome.verdict));
+    let mut result = CommandResult::new(String::new(), report.outcome.verdict.into());
     let mut diff = String::new();
     match &args.snapshot {
+        Some(_) if args.accept && result.exit != ExitStatus::Holds => {
+            note!("note: --accept stores nothing, because the run does not hold");
+        }
         Some(folder) if args.accept => result.record_write_error(snapshot::accept(report, folder)),
         Some(folder) => diff = snapshot::compare(report, folder)?,
         None => {}

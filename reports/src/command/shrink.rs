@@ -16,10 +16,11 @@ use stormglass_studies::failure::shrink::{self, ShrinkBudget, ShrunkCase};
 use stormglass_topologies::Registry;
 
 use crate::command::panics;
-use crate::command::result::{CommandResult, Error};
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files::{self, Files};
 use crate::html;
-use crate::page::{Style, Terminal, join_sections};
+use crate::page::Terminal;
+use crate::report::{Page, PagePart};
 use crate::summary::{Report, failure};
 use crate::text::json::OutcomeJson;
 use crate::text::words::Names;
@@ -94,7 +95,7 @@ impl FailedRun for FailedJob {
     }
 
     fn text(&self, replay: &str, terminal: Terminal) -> String {
-        failure::page(&self.report(replay, terminal))
+        failure::section(&self.report(replay, terminal)).text(terminal)
     }
 
     fn shrunk_text(&self, replay: &str, terminal: Terminal) -> String {
@@ -104,19 +105,21 @@ impl FailedRun for FailedJob {
         let keys = case.scenario.lines().filter(|line| !line.starts_with("scripts."));
         let script = scenario.origin.script().filter(|script| script.file == GENERATED_SCRIPT);
         let lines = keys.chain(script.into_iter().flat_map(|script| script.text().lines()));
-        let scenario_text: String = lines.map(|line| format!("  {line}\n")).collect();
-        join_sections([
-            format!(
-                "{} {}\n",
-                terminal.styled(Style::Green, "shrunk:"),
-                failure::describe_shrinkage(shrinkage)
-            ),
-            terminal.details(|| report.heading("Smallest scenario that fails") + &scenario_text),
+        let mut page =
+            Page::new(ExitStatus::Broken, "shrunk", failure::describe_shrinkage(shrinkage));
+        if terminal.is_verbose() {
+            page.add(PagePart::quoting(
+                "Smallest scenario that fails",
+                &Vec::from_iter(lines).join("\n"),
+            ));
+        }
+        page.extend([
+            failure::section(&report),
             report.faults_section(),
             report.operations_section(),
-            failure::page(&report),
-            report.footer(),
-        ])
+        ]);
+        report.add_footer(&mut page);
+        page.text(terminal)
     }
 
     fn html(&self, replay: &str) -> Result<String, CommandError> {

@@ -1,7 +1,8 @@
 //! Figure of variants side by side, and the conclusions that their differences support.
 
+use stormglass_runner::verdict::Verdict;
 use stormglass_studies::sweep::SweepResults;
-use stormglass_studies::sweep::facts::{Measure, SweepVerdict};
+use stormglass_studies::sweep::facts::Measure;
 
 use super::input::FigureInput;
 use super::titles::capitalize;
@@ -94,8 +95,8 @@ fn title(swept: &SweepResults) -> String {
     let (mut failures, mut winners) = (Vec::new(), Vec::new());
     for (cell, point) in swept.points.iter().enumerate() {
         let (mut name, guarantee) = (label(swept, cell).to_string(), point.guarantee());
-        let (failure, times) = match point.count(SweepVerdict::Broken) {
-            0 => ("a hazard occurs".to_string(), point.count(SweepVerdict::Hazard)),
+        let (failure, times) = match point.count(Verdict::Broken) {
+            0 => ("a hazard occurs".to_string(), point.count(Verdict::Hazard)),
             broken => (format!("{guarantee} is broken"), broken),
         };
         if times > 0 {

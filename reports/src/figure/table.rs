@@ -6,7 +6,8 @@
 //! `points.csv` has a line for each cell and measure that has a sample. `error` is the standard
 //! error of the mean. `difference` is the median of those from the first cell, seed by seed.
 
-use stormglass_studies::sweep::facts::{Measure, SweepFacts, SweepVerdict};
+use stormglass_runner::verdict::Verdict;
+use stormglass_studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_studies::sweep::grid::Grid;
 use stormglass_studies::sweep::statistics::Summary;
 use stormglass_studies::sweep::{CellResults, SweepResults};
@@ -27,7 +28,7 @@ pub fn by_cell(swept: &SweepResults, measures: &[Measure], has_spread: bool) -> 
     let mut table = Table::default().numbers(&Vec::from_iter(header));
     for (cell, point) in swept.points.iter().enumerate() {
         let mut row = swept.grid.labels(cell);
-        row.push(runs_with(SweepVerdict::Holds, point));
+        row.push(runs_with(Verdict::Holds, point));
         row.extend(measures.iter().map(|measure| cell_text(*measure, point, has_spread)));
         table.row(row);
     }
@@ -53,9 +54,9 @@ pub fn by_measure(swept: &SweepResults, measures: &[Measure], has_spread: bool) 
         table.row(cells);
     };
     row("guarantee", &|point| point.guarantee().to_string(), "");
-    row("holds", &|point| runs_with(SweepVerdict::Holds, point), "");
-    if swept.points.iter().any(|point| point.count(SweepVerdict::CouldNotJudge) > 0) {
-        row("not judged", &|point| runs_with(SweepVerdict::CouldNotJudge, point), "");
+    row("holds", &|point| runs_with(Verdict::Holds, point), "");
+    if swept.points.iter().any(|point| point.count(Verdict::CouldNotJudge) > 0) {
+        row("not judged", &|point| runs_with(Verdict::CouldNotJudge, point), "");
     }
     row("faults with effect", &effective_faults, "");
     for &measure in measures {
@@ -74,7 +75,7 @@ pub fn by_measure(swept: &SweepResults, measures: &[Measure], has_spread: bool) 
     table
 }
 
-fn runs_with(verdict: SweepVerdict, point: &CellResults) -> String {
+fn runs_with(verdict: Verdict, point: &CellResults) -> String {
     format!("{} of {}", count(point.count(verdict)), count(point.runs.len() as u64))
 }
 

@@ -53,20 +53,20 @@ fn best_range(swept: &SweepResults) -> Vec<(f64, &CellResults)> {
 }
 
 fn title(best: &[(f64, &CellResults)], tried: usize) -> String {
-    let [cost, recovery] = [Measure::Overhead, Measure::RecoveryTime].map(|measure| {
-        range_text(best.iter().map(|(_, cell)| cell.centre(measure)), measure.unit())
-    });
+    let centres = |measure| best.iter().map(move |(_, cell)| cell.centre(measure));
+    let cost = quantity(centres(Measure::Overhead).fold(0.0, f64::max), Unit::Share);
+    let recovery = range_text(centres(Measure::RecoveryTime), Unit::Seconds);
     let intervals = range_text(best.iter().map(|(interval, _)| *interval), Unit::Seconds);
     if best.is_empty() {
         "At no interval tried do all runs hold and recover".into()
     } else if best.len() == tried {
         format!(
-            "All intervals tried, {intervals}, cost about the same: {cost} of the time. A \
+            "All intervals tried, {intervals}, cost about the same: up to {cost} of the time. A \
              recovery takes {recovery}"
         )
     } else {
         format!(
-            "Of the intervals tried, {intervals} cost least: {cost} of the time. A recovery \
+            "Of the intervals tried, {intervals} cost least: up to {cost} of the time. A recovery \
              then takes {recovery}"
         )
     }

@@ -273,7 +273,7 @@ impl Lanes {
     }
 }
 
-pub(super) fn fault_effect(fault: &FaultOutcome) -> String {
+fn fault_effect(fault: &FaultOutcome) -> String {
     match (fault.at, fault.took_effect) {
         (None, _) => "not triggered".to_string(),
         (_, false) => "no effect".to_string(),

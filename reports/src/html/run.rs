@@ -2,22 +2,18 @@
 
 use minijinja::context;
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, CheckpointHistory, RunHistory};
-use stormglass_scenarios::outcome::{
-    ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts, RestartFacts,
-};
+use stormglass_scenarios::outcome::{ComponentFacts, LoadFacts, RecoveryFacts};
 use stormglass_scenarios::run::Setup;
-use stormglass_sim::time::Instant;
 use stormglass_studies::failure::explain::lives;
 use stormglass_verdict::finding::Violation;
 
-use super::data::{ChartData, fault_effect};
-use super::document::{Document, Section, TableCell, TableRow, class};
+use super::data::ChartData;
+use super::document::{Document, Section, TableCell, TableRow};
 use super::job::{JobData, RowTables};
-use super::player::{self, micros};
+use super::player;
 use crate::page::Align::{Left, Right};
-use crate::summary::{COMPONENT_COLUMNS, PHASE_IDS, PHASES, RESTART_COLUMNS, Report};
+use crate::summary::{PHASE_IDS, PHASES, Report};
 use crate::text::lives::LifeWriter;
-use crate::text::partition::action_with_sides;
 use crate::text::recovery as text;
 use crate::text::words::{self, count, plural};
 
@@ -59,23 +55,19 @@ pub fn page(report: &Report<'_>) -> String {
     let plan = if outcome.faults.is_empty() { String::new() } else { outcome.plan.to_json() };
     sections.extend([
         Section::new("checks", "Checks", "").with_labelled(&report.check_lines()),
-        faults(report, history),
+        Section::of_part("faults", &report.faults_section()),
         recoveries(report),
-        restarts(report),
+        Section::of_part("restarts", &report.restarts_section()),
         checkpoints(report, history),
         Section::new("flow", "Throughput and latency", "").with_labelled(&report.metric_lines()),
         components(report),
     ]);
     let data = ChartData::new(report, history, JobData::new(report, &tables));
-    let (style, headline) = report.verdict_sentence();
-    let document = Document {
-        title: format!("{}, seed {}", outcome.scenario, outcome.seed),
-        verdict: Some((report.verdict_label().to_string(), class(style))),
-        headline,
-        lead: lead(report),
-        command: report.rerun_command.to_string(),
-        sections,
-    };
+    let mut page = report.headline();
+    report.add_footer(&mut page);
+    sections.insert(0, Section::of_part("scope", &page.lead));
+    let title = format!("{}, seed {}", outcome.scenario, outcome.seed);
+    let document = Document::new(title, page, lead(report), sections);
     let violations_title =
         if report.misses_thresholds() { "Missed thresholds" } else { "What is wrong" };
     let values = context! {
@@ -167,54 +159,10 @@ fn tiles(report: &Report<'_>) -> Vec<(String, String)> {
     tiles
 }
 
-/// Returns a row of a table. A click on it zooms the timeline to `times`.
-fn row(times: Option<(Instant, Instant)>, cells: impl IntoIterator<Item = String>) -> TableRow {
-    let data = times.iter().flat_map(|(from, to)| [("from", micros(*from)), ("to", micros(*to))]);
-    TableRow { data: data.collect(), ..TableRow::from_iter(cells) }
-}
-
-fn faults(report: &Report<'_>, history: &RunHistory) -> Section {
-    let faults = &report.outcome.faults;
-    let fault_row = |fault: &FaultOutcome| {
-        let until =
-            history.faults.iter().find(|band| band.fault == fault.number).map(|band| band.until);
-        let cells = [
-            fault.number.to_string(),
-            fault.at.map_or("-".to_string(), words::instant),
-            action_with_sides(report, fault),
-            fault.target.0.clone(),
-            fault_effect(fault),
-        ];
-        row(fault.at.map(|at| (at, until.unwrap_or(at))), cells)
-    };
-    let note = format!("{} of {} took effect", report.outcome.effective_faults(), faults.len());
-    let columns =
-        [("#", Right), ("at", Right), ("fault", Left), ("target", Left), ("effect", Left)];
-    Section::new("faults", "Faults", &note).with_rows(&columns, faults.iter().map(fault_row))
-}
-
-fn restarts(report: &Report<'_>) -> Section {
-    let restarts = &report.outcome.restarts;
-    let restart_row = |restart: &RestartFacts| {
-        row(Some((restart.began, restart.end())), report.restart_cells(restart))
-    };
-    Section::new("restarts", "Restarts", &plural(restarts.len() as u64, "restart"))
-        .with_rows(&RESTART_COLUMNS, restarts.iter().map(restart_row))
-}
-
 fn recoveries(report: &Report<'_>) -> Section {
-    let (time, recoveries) = (report.outcome.recovery_time, &report.outcome.recoveries);
-    let section = |note: &str| Section::new("recoveries", "Recovery time", note);
-    let note = match time.unknown().map(|why| text::unknown_reason(why).to_string()) {
-        Some(why) if recoveries.is_empty() => {
-            return section("").with_labelled(&[("unknown", why)]);
-        }
-        Some(why) => format!("unknown: {why}"),
-        None => format!("longest: {}", text::format_time(time).unwrap_or_default()),
-    };
-    let note = [vec![note], text::upgrade_notes(report.outcome)].concat().join("; ");
+    let recoveries = &report.outcome.recoveries;
     let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();
-    let recovery_row = |recovery: &RecoveryFacts| {
+    let bar = |recovery: &RecoveryFacts| {
         let phases = recovery.phases().into_iter().zip(PHASES).zip(PHASE_IDS);
         let blocks = phases.map(|((length, (name, _)), id)| {
             let share = length.as_nanos() as f64 * 100.0 / longest.as_nanos().max(1) as f64;
@@ -223,18 +171,12 @@ fn recoveries(report: &Report<'_>) -> Section {
                 format!("width:{share:.2}%;background:var(--{id})"),
             )
         });
-        let mut cells =
-            vec![text::fault_number(recovery.fault), text::restarts_note(recovery, report.outcome)];
-        cells.extend(recovery.phases().map(words::span));
-        cells.push(text::format_time(recovery.time()).unwrap_or_default());
-        let mut row = row(Some((recovery.began, recovery.began + recovery.length())), cells);
-        row.cells.push(TableCell { blocks: blocks.collect(), ..TableCell::new("", "phases") });
-        row
+        TableCell { blocks: blocks.collect(), ..TableCell::new("", "phases") }
     };
-    let mut columns = vec![("fault", Right), ("restarts", Left)];
-    columns.extend(PHASES.map(|(name, _)| (name, Right)));
-    columns.extend([("total", Right), ("phases", Left)]);
-    section(&note).with_rows(&columns, recoveries.iter().map(recovery_row))
+    let note = |recovery| TableCell::new(text::restarts_note(recovery, report.outcome), "");
+    Section::of_part("recoveries", &report.recoveries_section())
+        .with_column("restarts", recoveries.iter().map(note))
+        .with_column("phases", recoveries.iter().map(bar))
 }
 
 fn checkpoints(report: &Report<'_>, run_history: &RunHistory) -> Section {
@@ -261,7 +203,8 @@ fn checkpoints(report: &Report<'_>, run_history: &RunHistory) -> Section {
             acked.clone().count().to_string(),
             acked.max().map_or("-".to_string(), |(_, task)| topology.task_name(task)),
         ];
-        let mut row = row(Some((history.triggered, end.unwrap_or(report.outcome.ended))), cells);
+        let mut row = TableRow::from_iter(cells)
+            .zooming(Some([history.triggered, end.unwrap_or(report.outcome.ended)]));
         row.cells.push(result);
         row.data.push(("checkpoint", history.checkpoint.0.into()));
         row
@@ -284,16 +227,10 @@ fn checkpoints(report: &Report<'_>, run_history: &RunHistory) -> Section {
 }
 
 fn components(report: &Report<'_>) -> Section {
-    let rows = report.component_rows().into_iter().zip(&report.outcome.components).map(
-        |(cells, component)| {
-            let mut row = TableRow::from_iter(cells);
-            row.cells.push(task_load_strip(component));
-            row
-        },
-    );
     let note = "wait is an estimate: waiting tuples, divided by the throughput";
     Section::new("components", "Components", note)
-        .with_rows(&[&COMPONENT_COLUMNS[..], &[("busy, by task", Left)]].concat(), rows)
+        .with_table(&report.components())
+        .with_column("busy, by task", report.outcome.components.iter().map(task_load_strip))
 }
 
 /// Returns a strip with one block per task of a component, darker for busier tasks.

@@ -3,12 +3,15 @@
 use stormglass_api::operators::audit::KeySample;
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::fates::{Acceptance, Fate, FateEffect, FateRule};
 use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
+use stormglass_verdict::finding::Finding;
 
-use super::{Report, is_damage};
-use crate::text::removed_records;
-use crate::text::words::{count, plural, unless_empty};
+use super::Report;
+use super::script_notes::distinct;
+use crate::text::fates;
+use crate::text::words::{count, plural};
 
 /// The rows of all sinks that differ for one cause.
 struct CauseTotal<'a> {
@@ -21,32 +24,42 @@ struct CauseTotal<'a> {
 impl Report<'_> {
     /// Returns the strongest statement that the checks support, for a run that holds.
     pub(super) fn claim(&self) -> String {
-        let guarantee = self.scenario.guarantee;
-        let (records, delivery) = (self.checked_records(), self.delivery_claim());
-        let scope = self.scope_of_guarantee();
-        let mut claim = format!("{guarantee}{scope}, {records}, {delivery}");
-        if self.has_unchecked_end() {
-            claim += " up to the last commit; later steps of the killed job are not fully checked";
-        }
-        let limit = if self.outcome.input.removed > 0 { ", given the removal" } else { "" };
-        claim.extend(self.result_claim().map(|result| format!(", and {result}{limit}")));
-        [vec![claim], self.accepted_deviations(), self.caveats()].concat().join("; ")
-    }
-
-    /// Returns the limits of the guarantee of a Java job.
-    pub(super) fn scope_of_guarantee(&self) -> String {
-        let sinks =
-            Vec::from_iter(self.outcome.warnings.iter().filter_map(|warning| match warning {
-                Warning::GuaranteeEndsAtSink { sink, .. } => Some(sink.0.as_str()),
-                _ => None,
-            }));
-        let mut scope = unless_empty(" only up to the input of ", &sinks.join(" and "), "");
-        for warning in &self.outcome.warnings {
-            if let Warning::SettingAssumed { condition } = warning {
-                scope += &format!(" only if {}", condition.0);
+        let (guarantee, scope) = (self.scenario.guarantee, self.scope_of_guarantee());
+        let (records, delivery) = (count(self.outcome.flow.records), self.delivery_claim());
+        let (verb, end) = if self.has_unchecked_end() {
+            ("read", " up to the last commit")
+        } else {
+            ("checked", "")
+        };
+        let mut clauses =
+            vec![format!("{guarantee}{scope}, {records} records {verb}, {delivery}{end}")];
+        clauses.extend(self.untested_parts());
+        if let Some(result) = self.result_claim() {
+            if clauses.len() == 1 && self.outcome.fates.harms().next().is_none() {
+                clauses[0] += &format!(", and {result}");
+            } else {
+                clauses.push(format!("otherwise {result}"));
             }
         }
-        scope
+        [clauses, self.accepted_deviations(), self.caveats()].concat().join("; ")
+    }
+
+    /// Returns the labelled lines on fates. A short report has those that add to the verdict.
+    pub(super) fn claim_notes(&self) -> Vec<(&'static str, String)> {
+        let (outcome, is_verbose) = (self.outcome, self.terminal.is_verbose());
+        let records = outcome.fates.records.iter().filter(|_| is_verbose);
+        let mut notes = Vec::from_iter(records.map(|records| ("records", fates::account(records))));
+        for fate in &outcome.fates.rules {
+            let is_news = match fate.accepted {
+                None => outcome.violations().is_empty(),
+                Some(Acceptance::Generated) => false,
+                Some(_) => fate.detail.is_some(),
+            };
+            if is_news || is_verbose {
+                notes.push(("fate", fates::describe(fate)));
+            }
+        }
+        notes
     }
 
     /// Whether the result is compared with that of the same job without faults.
@@ -59,45 +72,31 @@ impl Report<'_> {
         own.any(|facts| facts.check == CheckKind::AfterLastCommit)
     }
 
-    fn checked_records(&self) -> String {
-        let verb = if self.has_unchecked_end() { "read" } else { "checked" };
-        let RunOutcome { flow, input, .. } = self.outcome;
-        let reached = flow.records;
-        match removed_records(self.outcome) {
-            Some(removal) => {
-                let others = reached.min(input.records.saturating_sub(input.removed));
-                format!("but {removal}; {} {verb}", plural(others, "other record"))
-            }
-            None => format!("{} records {verb}", count(reached)),
+    fn delivery_claim(&self) -> String {
+        let all = &self.outcome.fates;
+        let kinds = distinct(all.harms().map(|fate| (fate.rule, fate.effect)));
+        let harms = Vec::from_iter(kinds.into_iter().map(|(rule, effect)| {
+            let alike = all.harms().filter(|fate| (fate.rule, fate.effect) == (rule, effect));
+            let total = Fate::new(rule, effect, "", alike.map(|fate| fate.count).sum());
+            format!("{} ({rule})", fates::amount(&total))
+        }));
+        if !harms.is_empty() {
+            return format!("but {}", harms.join(", "));
         }
-    }
-
-    fn delivery_claim(&self) -> &'static str {
-        let outcome = self.outcome;
-        match self.scenario.guarantee {
-            Guarantee::ExactlyOnce if !outcome.checked(CheckKind::NoLoss) => "none duplicated",
-            Guarantee::ExactlyOnce if self.rows_of_failed_attempts() > 0 => "none lost",
-            Guarantee::ExactlyOnce => "none lost or duplicated",
-            _ if outcome.warnings.iter().any(is_damage) => "but rows lost or changed, as tolerated",
-            Guarantee::AtLeastOnce if outcome.duplicates.lost > 0 => {
-                "all processed, but state lost"
-            }
-            Guarantee::AtLeastOnce => "none lost",
+        let claim = match self.scenario.guarantee {
+            _ if all.records.is_some_and(|it| it.unexplained() > 0) => "but some have no fate",
             Guarantee::AtMostOnce => "none read twice",
-        }
-    }
-
-    /// Number of rows that exactly-once leaves in a sink of a topology, as in one of late tuples.
-    fn rows_of_failed_attempts(&self) -> u64 {
-        let applies = self.scenario.guarantee == Guarantee::ExactlyOnce && !self.topology.is_sql();
-        if applies { self.outcome.duplicates.outputs } else { 0 }
+            Guarantee::ExactlyOnce if !self.outcome.checked(CheckKind::NoLoss) => "none duplicated",
+            Guarantee::ExactlyOnce if !all.has(FateEffect::Repeated) => "none lost or duplicated",
+            _ => "none lost",
+        };
+        claim.to_string()
     }
 
     fn result_claim(&self) -> Option<&'static str> {
         let RunOutcome { results, duplicates, .. } = self.outcome;
         if self.is_own_reference() {
             let keeps_claim = |it: &Warning| match it {
-                Warning::SettingAssumed { .. } => true,
                 Warning::Program { .. } => false,
                 _ => self.scenario.is_hosted_script(),
             };
@@ -113,7 +112,7 @@ impl Report<'_> {
         if !self.topology.is_sql() {
             let is_exact = self.scenario.guarantee == Guarantee::ExactlyOnce
                 && duplicates.outputs == 0
-                && results.iter().all(|result| result.gap.is_none());
+                && results.iter().all(|result| result.gap.is_none() && result.open_cells == 0);
             return is_exact.then_some("the result is that of the whole input");
         }
         if !self.scenario.functions_without_code().is_empty() {
@@ -122,9 +121,12 @@ impl Report<'_> {
         let is_established = results.iter().all(|result| {
             result.deviations.is_empty() && (result.open_cells < result.cells || result.cells == 0)
         });
-        let is_partial = results.iter().any(|result| result.gap == Some(Skipped::Upgraded));
+        let has_gap = |why| results.iter().any(|result| result.gap.as_ref() == Some(why));
         is_established.then_some(match results.iter().any(|result| result.open_cells > 0) {
-            _ if is_partial => "the last job's own rows are those that its records allow",
+            _ if has_gap(&Skipped::Unfinished) => "the result is right up to the stop",
+            _ if has_gap(&Skipped::Upgraded) => {
+                "the last job's own rows are those that its records allow"
+            }
             true => "the result is one that the script allows",
             false => "the result is what the script means",
         })
@@ -161,7 +163,15 @@ impl Report<'_> {
             (matches!(cause, DeviationCause::Hazard(_)) && !is_allowed)
                 .then(|| format!("{name} leaves {rows} wrong in {sinks}"))
         };
-        self.totals_by_cause().into_iter().filter_map(describe).collect()
+        let mut texts = Vec::from_iter(self.totals_by_cause().into_iter().filter_map(describe));
+        for violation in self.outcome.violations() {
+            if let Finding::FateRefused { rule, count: items, effect, place, .. } =
+                &violation.finding
+            {
+                texts.push(format!("{rule} leaves {} {effect} in {place}", count(*items)));
+            }
+        }
+        texts
     }
 
     /// Describes the visible rows that differ from the meaning for a legal or allowed cause.
@@ -177,9 +187,7 @@ impl Report<'_> {
                         plural(rows, "row")
                     )
                 }),
-                DeviationCause::LateRows => {
-                    Some(format!("late rows {differ}, as watermarks allow"))
-                }
+                DeviationCause::LateRows => Some(format!("late rows {differ}")),
                 DeviationCause::UncommittedTimers => Some(format!(
                     "timers emit {} for {sinks} only after the last checkpoint",
                     plural(rows, "row")
@@ -226,7 +234,7 @@ impl Report<'_> {
         let has_gap = |why| results.iter().any(|result| result.gap.as_ref() == Some(why));
         let subject = if has_gap(&Skipped::InputRemoved) {
             "removed records and the query leave"
-        } else if has_gap(&Skipped::Endless) {
+        } else if self.scenario.input.endless {
             "the endless input and the query leave"
         } else {
             "the query leaves"
@@ -235,11 +243,22 @@ impl Report<'_> {
             let cells = plural(results.iter().map(|result| result.cells).sum(), "cell");
             caveats.push(format!("{subject} {} of {cells} open", count(open)));
         }
-        if let rows @ 1.. = self.rows_of_failed_attempts() {
-            caveats.push(format!("failed attempts leave {}", plural(rows, "extra row")));
+        if self.has_unchecked_end() {
+            caveats.push("later steps of the killed job are not fully checked".into());
         }
-        caveats.extend(self.scenario.input_caveat());
-        caveats.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
+        let fates = &self.outcome.fates;
+        let permitted = fates.rules.iter().filter(|fate| fates.harms().all(|harm| harm != *fate));
+        let repeats: u64 = permitted.map(|fate| fate.count).sum();
+        // The deviations of a query count the repeats that a reader sees.
+        if repeats > 0 && !self.topology.is_sql() {
+            caveats.push(format!("{} repeated", plural(repeats, "row")));
+        }
+        if let Some(pending @ 1..) = fates.records.map(|records| records.pending) {
+            caveats.push(format!("{} pending", plural(pending, "record")));
+        }
+        if flow.late > fates.count(FateRule::LateRows) {
+            caveats.push(plural(flow.late, "late record"));
+        }
         caveats.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));
         caveats
     }

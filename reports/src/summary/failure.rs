@@ -4,9 +4,9 @@
 use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_verdict::finding::{Finding, Violation};
 
-use crate::page::{Style, labelled};
+use crate::page::labelled;
+use crate::report::{PagePart, Urgency};
 use crate::summary::report::Report;
-use crate::text::rows;
 use crate::text::words::{self, count, plural};
 
 /// Maximum number of events shown; earlier ones are omitted.
@@ -14,48 +14,33 @@ const MAX_EVENTS: usize = 12;
 const MAX_EVENTS_IN_SHORT: usize = 4;
 
 /// Renders the section; empty if the run has no violation.
-pub fn page(report: &Report<'_>) -> String {
-    let [first, rest @ ..] = report.outcome.violations() else { return String::new() };
-    let terminal = report.terminal;
+pub fn section(report: &Report<'_>) -> PagePart {
+    let [first, rest @ ..] = report.outcome.violations() else { return PagePart::default() };
     let (invariant, names) = (first.invariant(), report.names());
     let verdict = if report.misses_thresholds() { "Missed" } else { "Broken" };
     let heading = match &first.finding {
         Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
         Finding::NoCheckpoints { .. } => "Hazard: no-checkpoints".to_string(),
-        Finding::UpgradeHarmed { .. } => "Hazard: upgrade".to_string(),
+        Finding::UpgradeHarmed { .. } | Finding::UpgradeRefused { .. } => {
+            "Hazard: upgrade".to_string()
+        }
         _ => format!("{verdict}: {}", report.invariant_name(invariant)),
     };
-    let mut out = terminal.styled(Style::Red, &heading) + "\n";
-    out.push_str(&terminal.paragraph(&names.terms(invariant.statement())));
-    out.push('\n');
-    let sentence = format!("At {}: {}", words::instant(first.at), names.finding(&first.finding));
-    out.push_str(&terminal.paragraph(&sentence));
-    out.push_str(&witness_events(report, first));
-    out.push_str(&wrong_rows(&first.finding));
-    out.push('\n');
-    for (number, other) in rest.iter().enumerate() {
-        let label = if number == 0 { "also" } else { "" };
-        let text = format!(
-            "{}: {}",
-            report.invariant_name(other.invariant()),
-            names.finding(&other.finding)
-        );
-        out.push_str(&labelled(label, &text, 2, 12, terminal));
-        out.push_str(wrong_rows(&other.finding).trim_start_matches('\n'));
+    let mut part = PagePart::titled(heading);
+    part.urgency = Urgency::Failure;
+    part.paragraph(&names.terms(invariant.statement()));
+    part.gap();
+    part.paragraph(&format!("At {}: {}", words::instant(first.at), names.finding(&first.finding)));
+    part.verbatim(witness_events(report, first));
+    part.lines(names.wrong_rows(&first.finding));
+    part.gap();
+    for other in rest {
+        let name = report.invariant_name(other.invariant());
+        part.line("also", format!("{name}: {}", names.finding(&other.finding)));
+        part.lines(names.wrong_rows(&other.finding));
     }
-    out.push_str(&options(report));
-    out
-}
-
-/// Lists the rows in which a table differs from the expected table.
-pub(super) fn wrong_rows(finding: &Finding) -> String {
-    match finding {
-        Finding::RowsDiffer { difference, .. } => {
-            format!("\n{}", rows::list_difference(difference))
-        }
-        Finding::Submitted { finding, .. } => wrong_rows(finding),
-        _ => String::new(),
-    }
+    add_options(report, &mut part);
+    part
 }
 
 /// Renders the events that prove a violation, in aligned columns.
@@ -81,33 +66,23 @@ fn witness_events(report: &Report<'_>, violation: &Violation) -> String {
     out
 }
 
-/// Renders the options of the run: faults, scenario, settings, planted bugs and rare events.
-fn options(report: &Report<'_>) -> String {
+/// Adds the options of the run: faults, scenario, settings, planted bugs and rare events.
+fn add_options(report: &Report<'_>, part: &mut PagePart) {
     let outcome = report.outcome;
-    let line = |label: &str, text: &str| labelled(label, text, 2, 12, report.terminal);
     let (effective, total) = (outcome.effective_faults(), outcome.faults.len());
-    let mut out = String::new();
     if total > 0 {
-        out.push_str(&line("faults", &format!("{effective} of {total} took effect")));
+        part.line("faults", format!("{effective} of {total} took effect"));
     }
-    if let Some(shrinkage) = &report.shrunk {
-        out.push_str(&line("shrunk", &describe_shrinkage(shrinkage)));
-    }
-    out.push_str(&line("scenario", &outcome.scenario));
+    part.each("shrunk", report.shrunk.as_ref().map(describe_shrinkage));
+    part.line("scenario", &outcome.scenario);
     let (_, settings) = report.scenario.origin.text_and_settings().unwrap_or_default();
-    if !settings.is_empty() {
-        out.push_str(&line("settings", &settings.join(", ")));
-    }
+    part.line("settings", settings.join(", "));
     for (name, times) in &outcome.reached {
-        out.push_str(&line("planted", &format!("{name}, reached {}", plural(*times, "time"))));
+        part.line("planted", format!("{name}, reached {}", plural(*times, "time")));
     }
-    if !outcome.rare_events.is_empty() {
-        let events = outcome.rare_events.iter();
-        let events: Vec<String> =
-            events.map(|(name, times)| format!("{name} {}", count(*times))).collect();
-        out.push_str(&line("provoked", &events.join(", ")));
-    }
-    out
+    let events =
+        outcome.rare_events.iter().map(|(name, times)| format!("{name} {}", count(*times)));
+    part.line("provoked", Vec::from_iter(events).join(", "));
 }
 
 /// Describes how far a case was shrunk: `21 faults to 2, 60,000 records to 4,000, in 143 runs`.

@@ -1,10 +1,8 @@
 //! The report of a run as JSON.
 
-use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::outcome::results::DeviationCause;
 
 use super::report::Report;
-use super::script_notes;
 use crate::page::Terminal;
 use crate::text::json::OutcomeJson;
 use crate::text::json::versioned::{HazardJson, ResultJson, SinkJson};
@@ -12,21 +10,14 @@ use crate::text::json::versioned::{HazardJson, ResultJson, SinkJson};
 impl Report<'_> {
     pub(crate) fn json(&self, snapshot_diff: &str) -> String {
         let (outcome, names) = (self.outcome, self.names());
-        let (_, summary) = self.verdict_sentence();
-        let warnings = script_notes::warnings_among(&self.warning_notes()).into_iter();
-        let on_script = self.scenario.origin.script().into_iter().flat_map(script_notes::warnings);
-        let result = ResultJson {
-            verdict: self.verdict_label(),
-            passed: outcome.verdict == Verdict::Holds && snapshot_diff.is_empty(),
+        let page = Report { terminal: Terminal::NONE.short(), ..*self }.contents();
+        let mut result = ResultJson {
             snapshot_diff,
-            summary,
-            report: Report { terminal: Terminal::NONE.short(), ..*self }.short_page(),
-            seed: Some(outcome.seed.to_string()),
-            warnings: warnings.chain(on_script).collect(),
             hazards: self.hazards_json(),
-            effects: Vec::new(),
             sinks: outcome.rows.iter().map(|rows| SinkJson::new(rows, outcome, &names)).collect(),
+            ..ResultJson::new(&page, Some(outcome.seed))
         };
+        result.passed &= snapshot_diff.is_empty();
         result.document(&OutcomeJson::new(outcome, &names).with_script(self.scenario))
     }
 

@@ -4,7 +4,7 @@ use stormglass_format::scenario::{StartFrom, StopMode};
 use stormglass_scenarios::outcome::{UpgradeEffect, UpgradeFacts, UpgradedState};
 
 use super::Report;
-use crate::page::labelled;
+use crate::report::PagePart;
 use crate::text::words::{count, instant, plural, unless_empty};
 
 /// Number of kept states above which only the JSON lists them.
@@ -49,29 +49,27 @@ fn new_job(upgrade: &UpgradeFacts) -> String {
 }
 
 impl Report<'_> {
-    pub(super) fn upgrade_section(&self) -> String {
-        let line = |label: &str, text: &str| labelled(label, text, 2, 14, self.terminal);
-        let (upgrades, mut out) = (&self.outcome.upgrades, String::new());
+    pub(super) fn upgrade_sections(&self) -> Vec<PagePart> {
+        let (upgrades, mut parts) = (&self.outcome.upgrades, Vec::new());
         for (number, upgrade) in (1..).zip(upgrades) {
             let title =
                 if upgrades.len() == 1 { "Upgrade".into() } else { format!("Upgrade {number}") };
-            out += if number > 1 { "\n" } else { "" };
-            out += &self.heading(&title);
-            out += &(line("old job", &old_job(upgrade)) + &line("new job", &new_job(upgrade)));
+            let jobs = vec![("old job", old_job(upgrade)), ("new job", new_job(upgrade))];
+            let mut part = PagePart::of_lines(title, jobs);
             let is_kept = |state: &&UpgradedState| state.effect == UpgradeEffect::Kept;
             let kept = upgrade.states.iter().filter(is_kept).count();
             let is_long = kept > MAX_KEPT_STATES;
             if is_long {
-                out += &line("states", &format!("{kept} are kept"));
+                part.line("states", format!("{kept} are kept"));
             }
-            let listed = upgrade.states.iter().filter(|state| !(is_long && is_kept(state)));
-            for (index, state) in (usize::from(is_long)..).zip(listed) {
+            for state in upgrade.states.iter().filter(|state| !(is_long && is_kept(state))) {
                 let (effect, reason) = (state.effect.name(), unless_empty(": ", &state.reason, ""));
                 let text = format!("`{}` of {}: {effect}{reason}", state.state, state.component);
-                out += &line(if index == 0 { "states" } else { "" }, &text);
+                part.line("states", text);
             }
+            parts.push(part);
         }
-        out
+        parts
     }
 
     /// Returns the first line for a run whose upgrades do damage that is allowed.
@@ -89,7 +87,9 @@ impl Report<'_> {
         let otherwise = format!("; otherwise {}", self.scenario.guarantee);
         let scope = unless_empty(&otherwise, &self.scope_of_guarantee(), "");
         let claim = format!("the upgrade {harm}, which is allowed{scope}");
-        [vec![claim], self.accepted_deviations(), self.caveats()].concat().join("; ")
+        [vec![claim], self.untested_parts(), self.accepted_deviations(), self.caveats()]
+            .concat()
+            .join("; ")
     }
 
     /// Names the failures that only a new deployment has ended, for a run that holds.

@@ -1,11 +1,11 @@
 //! Report sections on restarts and recovery time.
 
-use stormglass_scenarios::outcome::{RecoveryFacts, RestartFacts};
+use stormglass_scenarios::outcome::RecoveryFacts;
 use stormglass_sim::time::Span;
 
 use super::Report;
-use crate::page::Align::{Left, Right};
-use crate::page::{Align, Style, Table, labelled};
+use crate::page::{Style, Table};
+use crate::report::PagePart;
 use crate::text::{recovery as text, words};
 
 /// Maximum width of a recovery bar, in columns.
@@ -24,61 +24,63 @@ pub const PHASES: [(&str, char); 6] = [
 /// Names of the phases in style sheets and metrics.
 pub const PHASE_IDS: [&str; 6] =
     ["detection", "decision", "restore", "replay", "catch-up", "commit-wait"];
-pub const RESTART_COLUMNS: [(&str, Align); 5] =
-    [("fault", Right), ("at", Right), ("from", Left), ("downtime", Right), ("reason", Left)];
 
 impl Report<'_> {
-    pub(super) fn restarts_section(&self) -> String {
-        let mut table = Table::new(&RESTART_COLUMNS);
-        self.outcome.restarts.iter().for_each(|restart| table.row(self.restart_cells(restart)));
-        self.table_section(&format!("Restarts: {}", table.rows.len()), &table)
-    }
-
-    pub(crate) fn restart_cells(&self, restart: &RestartFacts) -> [String; 5] {
-        [
-            text::fault_number(restart.fault),
-            words::instant(restart.decided()),
-            text::restore_source(restart, self.scenario.recovery),
-            words::span(restart.downtime()),
-            text::restart_reason(restart),
-        ]
+    pub(crate) fn restarts_section(&self) -> PagePart {
+        let mut table = Table::default()
+            .numbers(&["fault", "at"])
+            .texts(&["from"])
+            .numbers(&["downtime"])
+            .texts(&["reason"]);
+        for restart in &self.outcome.restarts {
+            table.times.push(Some([restart.began, restart.end()]));
+            table.row([
+                text::fault_number(restart.fault),
+                words::instant(restart.decided()),
+                text::restore_source(restart, self.scenario.recovery),
+                words::span(restart.downtime()),
+                text::restart_reason(restart),
+            ]);
+        }
+        PagePart::of_table(format!("Restarts: {}", table.rows.len()), table)
     }
 
     /// Renders the recovery time, and the phases of each recovery.
-    pub(super) fn recoveries_section(&self) -> String {
+    pub(crate) fn recoveries_section(&self) -> PagePart {
         let (time, recoveries) = (self.outcome.recovery_time, &self.outcome.recoveries);
-        let Some(time_text) = text::format_time(time) else { return String::new() };
+        let Some(time_text) = text::format_time(time) else { return PagePart::default() };
         let longest = match recoveries.len() {
             2.. if time.known().is_some() => format!(", the longest of {}", recoveries.len()),
             _ => String::new(),
         };
         let fault = text::fault_of_longest(self.outcome);
-        let mut out = self.heading(&format!("Recovery time: {time_text}{fault}{longest}"));
+        let mut part = PagePart::titled(format!("Recovery time: {time_text}{fault}{longest}"));
         let harmless = recoveries.is_empty().then_some("no output was later than without faults");
         if let Some(note) = time.unknown().map(text::unknown_reason).or(harmless) {
-            out += &labelled("", note, 2, 0, self.terminal);
+            part.paragraph(note);
         }
         for note in text::upgrade_notes(self.outcome) {
-            out += &labelled("", &note, 2, 0, self.terminal);
-        }
-        if recoveries.is_empty() {
-            return out;
+            part.paragraph(&note);
         }
         let phases = PHASES.map(|(name, _)| name);
         let mut table =
             Table::default().numbers(&["fault", "began"]).numbers(&phases).numbers(&["total"]);
         for recovery in recoveries {
+            table.times.push(Some([recovery.began, recovery.began + recovery.length()]));
             let first = [text::fault_number(recovery.fault), words::instant(recovery.began)];
             let phases = recovery.phases().map(words::span);
             table.row(first.into_iter().chain(phases).chain(text::format_time(recovery.time())));
         }
-        out + &table.render(2, self.terminal) + "\n" + &self.recovery_bars()
+        part.table(table);
+        part
     }
 
     /// Renders one bar per recovery, scaled to the longest.
-    fn recovery_bars(&self) -> String {
+    pub(super) fn recovery_bars(&self) -> String {
         let recoveries = &self.outcome.recoveries;
-        let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();
+        let Some(longest) = recoveries.iter().map(RecoveryFacts::length).max() else {
+            return String::new();
+        };
         let columns = MAX_BAR_WIDTH.min(self.terminal.width().saturating_sub(BAR_MARGIN).max(8));
         let mut out = String::new();
         for recovery in recoveries {

@@ -1,7 +1,5 @@
 //! Notes on a SQL script: its tables, and its differences from the job that ran.
 
-use std::ops::Range;
-
 use stormglass_flink_rules::script_hazards;
 use stormglass_flink_rules::starts_at_end;
 use stormglass_format::problem::source_map::ScriptPlace;
@@ -9,6 +7,7 @@ use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario, Sc
 use stormglass_sql_plan::{NoteTopic, ScriptNote, ScriptNoteKind, generator_rows};
 
 use crate::page::{LABEL_WIDTH, WIDTH, columns};
+use crate::report::{Page, Urgency};
 use crate::text::words::{join_with_and, plural};
 
 /// Width of the text behind a label, in columns.
@@ -93,23 +92,13 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
             }
         }
     }
-    let located =
-        |location: &Range<usize>, text: &str| format!("{}: {text}", parsed.place(location));
-    for (kind, label) in [
-        (ScriptNoteKind::Cut, "stand-in"),
-        (ScriptNoteKind::StandIn, "stand-in"),
-        (ScriptNoteKind::PassedOver, "passed over"),
-        (ScriptNoteKind::Version, "release"),
-    ] {
-        let notes = parsed.notes().filter(|note| note.kind == kind);
-        lines.extend(notes.map(|note| (label, located(&note.location, &note.text))));
-    }
+    lines.extend(located(parsed));
     lines.extend(ignored_start(parsed).map(|text| ("warning", text)));
     let inputs = scenario.unsimulated();
     lines.extend(inputs.iter().map(|input| ("left out", scenario.describe_input(input))));
     for hazard in script_hazards(script) {
         let text = format!("{} ({})", hazard.message, hazard.kind.name());
-        lines.push(("can differ", located(&hazard.location, &text)));
+        lines.push(("can differ", format!("{}: {text}", parsed.place(&hazard.location))));
     }
     lines.dedup();
     lines
@@ -128,19 +117,31 @@ pub(crate) fn brief(
     lines
 }
 
-/// Returns the warnings among labelled lines such as those of [`brief`].
-pub(crate) fn warnings_among(lines: &[(NoteKind, String)]) -> Vec<String> {
-    let warning = |(kind, text): &(NoteKind, String)| match kind {
-        NoteKind::Warning => Some(text.clone()),
-        NoteKind::Skipped | NoteKind::LeftOut | NoteKind::Error | NoteKind::Limit => {
-            Some(format!("{}: {text}", kind.label()))
-        }
-        NoteKind::Assumed | NoteKind::StandIn | NoteKind::Ignored => None,
-    };
-    lines.iter().filter_map(warning).collect()
+/// Adds labelled lines such as those of [`brief`].
+pub(crate) fn add(page: &mut Page, lines: &[(NoteKind, String)]) {
+    for (kind, text) in lines {
+        let is_note = matches!(kind, NoteKind::Assumed | NoteKind::StandIn | NoteKind::Ignored);
+        page.line(if is_note { Urgency::Note } else { Urgency::Warning }, kind.label(), text);
+    }
 }
 
-pub(super) fn warnings(parsed: &ScenarioScript) -> Vec<String> {
+/// Returns all notes of the planner, each with its label and its place.
+pub(crate) fn located(parsed: &ScenarioScript) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    for (kind, label) in [
+        (ScriptNoteKind::Cut, "stand-in"),
+        (ScriptNoteKind::StandIn, "stand-in"),
+        (ScriptNoteKind::PassedOver, "passed over"),
+        (ScriptNoteKind::Version, "release"),
+    ] {
+        for note in parsed.notes().filter(|note| note.kind == kind) {
+            lines.push((label, format!("{}: {}", parsed.place(&note.location), note.text)));
+        }
+    }
+    lines
+}
+
+fn warnings(parsed: &ScenarioScript) -> Vec<String> {
     let warning = |note: &ScriptNote| match (&note.topic, note.kind) {
         (NoteTopic::OnConflict, _) => {
             Some("Flink 2.3 needs ON CONFLICT here, such as DO DEDUPLICATE".to_string())

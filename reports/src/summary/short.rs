@@ -9,9 +9,10 @@ use stormglass_sql_plan::duration_text;
 use stormglass_verdict::checks::CheckKind;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
+use super::checkpoints;
 use super::report::Report;
 use super::script_notes::{self, NoteKind, distinct};
-use super::{checkpoints, failure, timeline};
+use crate::report::{Page, PagePart, Urgency};
 use crate::text::words::{self, count, join_with_and, plural, unless_empty};
 use crate::text::{recovery, rows, script};
 
@@ -27,72 +28,69 @@ const MAX_NAMED_KINDS: usize = 2;
 const NOTABLE_COMMIT_WAIT: Span = Span::secs(10);
 
 impl Report<'_> {
-    /// Renders all but the command.
-    pub(super) fn short_page(&self) -> String {
-        let (top, notes, budget) = match self.scenario.origin.script() {
-            Some(parsed) => (self.headline(), self.script_facts(parsed), SCRIPT_LINES),
-            None => (self.headline() + &self.run_line(), self.cluster_facts(), TOPOLOGY_LINES),
+    pub(super) fn add_essentials(&self, page: &mut Page) {
+        page.add(self.findings());
+        script_notes::add(page, &self.warning_notes());
+        let (mut facts, budget) = match self.scenario.origin.script() {
+            Some(parsed) => {
+                script_notes::add(
+                    page,
+                    &script_notes::brief(parsed, script_notes::STAND_INS_AND_CUTS),
+                );
+                (self.script_facts(parsed), SCRIPT_LINES)
+            }
+            None => {
+                match self.outcome.faults.len() {
+                    1..=MAX_LISTED_FAULTS => page.add(self.faults_section()),
+                    _ => page.line(Urgency::Note, "faults", self.fault_summary()),
+                }
+                (self.cluster_facts(), TOPOLOGY_LINES)
+            }
         };
-        let sections = [
-            self.broken_identities(),
-            self.last_output_section(),
-            self.loss_evidence_section(),
-            self.upgrade_section(),
-            self.submitted_section(),
-        ];
-        let mut out = top
-            + &self.findings()
-            + &self.note_lines(&self.warning_notes())
-            + &sections.concat()
-            + &notes;
-        out += &self.entries("checked", self.expected_rows());
-        let outputs = unless_empty("", &self.statement_outputs(), "\n");
+        facts.each("checked", self.expected_rows());
+        page.add(facts);
+        page.extend(self.statement_outputs());
         if self.has_run() && self.outcome.violations().is_empty() {
-            let used = out.lines().chain(outputs.lines()).count() + 1;
-            out += &rows::brief(self, budget.saturating_sub(used));
+            let used = page.text(self.terminal).lines().count() + 1;
+            page.add(PagePart::of_text("", rows::brief(self, budget.saturating_sub(used))));
         }
-        out += &outputs;
-        if self.show_timeline {
-            out += &unless_empty("\n", &timeline::page(self), "\n");
-        }
-        out
     }
 
-    fn entries(&self, label: &str, texts: impl IntoIterator<Item = String>) -> String {
-        texts.into_iter().map(|text| self.terminal.line(label, &text)).collect()
-    }
-
-    fn findings(&self) -> String {
+    fn findings(&self) -> PagePart {
         // The headline has the whole finding of a threshold.
         let violations = if self.misses_thresholds() { &[][..] } else { self.outcome.violations() };
-        let describe = |Violation { finding, at, .. }: &Violation| {
-            self.hazard(finding).unwrap_or_else(|| {
-                let time = match finding.invariant() {
-                    Invariant::ExpectedRows => String::new(),
-                    _ => format!("at {}: ", words::instant(*at)),
-                };
-                self.terminal.line("found", &(time + &self.names().finding(finding)))
-                    + failure::wrong_rows(finding).trim_start_matches('\n')
-            })
-        };
+        let (names, mut part) = (self.names(), PagePart::new(Urgency::Failure));
+        for Violation { finding, at, .. } in violations {
+            if let Some(lines) = self.hazard(finding) {
+                part.lines(lines);
+                continue;
+            }
+            let time = match finding.invariant() {
+                Invariant::ExpectedRows => String::new(),
+                _ => format!("at {}: ", words::instant(*at)),
+            };
+            part.line("found", time + &names.finding(finding));
+            part.lines(names.wrong_rows(finding));
+        }
         let needs_analysis =
             |it: &Violation| !matches!(it.invariant(), Invariant::Hazard | Invariant::ExpectedRows);
-        let next = violations.iter().any(needs_analysis).then(|| match self.shrunk {
+        let next = violations.iter().any(needs_analysis).then_some(match self.shrunk {
             _ if !self.has_usable_case => {
-                "`explain` the job with the same inputs and seed, to see the cause".to_string()
+                "`explain` the job with the same inputs and seed, to see the cause"
             }
-            Some(_) => "`explain` the saved case, to see the cause".to_string(),
-            None => "`shrink` the saved case, then `explain` it, to see the cause".to_string(),
+            Some(_) => "`explain` the saved case, to see the cause",
+            None => "`shrink` the saved case, then `explain` it, to see the cause",
         });
-        String::from_iter(violations.iter().map(describe)) + &self.entries("next", next)
+        part.each("next", next);
+        part
     }
 
     /// Renders the cause, a wrong row and the remedy, if the finding is a hazard of a script.
-    fn hazard(&self, finding: &Finding) -> Option<String> {
+    fn hazard(&self, finding: &Finding) -> Option<Vec<(&'static str, String)>> {
         if let Finding::NoCheckpoints { .. } = finding {
             let remedy = checkpoints::remedy(self.scenario);
             let text = format!("{remedy}; `--allow no-checkpoints` accepts the hazard");
-            return Some(self.terminal.line("remedy", &text));
+            return Some(vec![("remedy", text)]);
         }
         let Finding::HazardOccurred { hazard: name, component, .. } = finding else { return None };
         let names = self.names();
@@ -103,20 +101,14 @@ impl Report<'_> {
             _ => None,
         })?;
         let place = script::place(names.script?, &hazard.location);
-        let example = names.example_row(finding);
         let remedy = format!("{}; `--allow {}` accepts the hazard", hazard.remedy, name.0);
-        Some(
-            self.terminal.line("cause", &format!("{place}: {}", hazard.message))
-                + &self.entries("example", example)
-                + &self.terminal.line("remedy", &remedy),
-        )
+        let mut lines = vec![("cause", format!("{place}: {}", hazard.message))];
+        lines.extend(names.difference(finding).first());
+        lines.push(("remedy", remedy));
+        Some(lines)
     }
 
-    fn note_lines(&self, notes: &[(NoteKind, String)]) -> String {
-        notes.iter().map(|(kind, text)| self.terminal.line(kind.label(), text)).collect()
-    }
-
-    pub(super) fn warning_notes(&self) -> Vec<(NoteKind, String)> {
+    fn warning_notes(&self) -> Vec<(NoteKind, String)> {
         let (outcome, names) = (self.outcome, self.names());
         let uncompared = outcome.uncompared().filter(|_| outcome.verdict == Verdict::Holds);
         let inputs = self.scenario.unsimulated();
@@ -127,6 +119,7 @@ impl Report<'_> {
         let start = self.scenario.origin.script().and_then(script_notes::ignored_start);
         let warnings = outcome.warnings.iter().map(|warning| names.warning(warning)).chain(start);
         let mut notes = Vec::from_iter(warnings.map(|text| (NoteKind::Warning, text)));
+        notes.extend(self.assumption_notes());
         notes.extend(uncompared.map(|why| (NoteKind::Skipped, names.skip_reason(why))));
         notes
             .extend(left_out.map(|input| (NoteKind::LeftOut, self.scenario.describe_input(input))));
@@ -146,16 +139,16 @@ impl Report<'_> {
         (!sinks.is_empty()).then(|| format!("expected-rows of {}{limit}", join_with_and(&sinks)))
     }
 
-    fn script_facts(&self, parsed: &ScenarioScript) -> String {
-        let notes = script_notes::brief(parsed, script_notes::STAND_INS_AND_CUTS);
-        let risks = script_notes::risks(parsed).filter(|_| !self.outcome.verdict.is_hazard());
-        self.entries("risk", risks)
-            + &self.note_lines(&notes)
-            + &self.entries("input", self.generated_input())
-            + &self.entries("pace", self.pace())
-            + &self.entries("untested", self.skipped_losses())
-            + &self.entries("late", self.late_records())
-            + &self.terminal.line("faults", &(self.fault_summary() + "; --verbose shows more"))
+    fn script_facts(&self, parsed: &ScenarioScript) -> PagePart {
+        let mut part = PagePart::default();
+        let risks = script_notes::risks(parsed).filter(|_| self.outcome.verdict != Verdict::Hazard);
+        part.each("risk", risks);
+        part.each("input", self.generated_input());
+        part.each("pace", self.pace());
+        part.each("untested", self.skipped_losses());
+        part.each("late", self.late_records());
+        part.line("faults", self.fault_summary() + "; --verbose shows more");
+        part
     }
 
     fn skipped_losses(&self) -> Vec<String> {
@@ -233,11 +226,7 @@ impl Report<'_> {
         )
     }
 
-    fn cluster_facts(&self) -> String {
-        let faults = match self.outcome.faults.len() {
-            1..=MAX_LISTED_FAULTS => format!("\n{}\n", self.faults_section()),
-            _ => self.terminal.line("faults", &self.fault_summary()),
-        };
+    fn cluster_facts(&self) -> PagePart {
         let Quantiles { count: samples, p50, p99, .. } = self.outcome.flow.latency;
         let [p50, p99] = [p50, p99].map(words::span);
         let rate = words::thousandths(self.outcome.flow.records_per_second_milli);
@@ -246,13 +235,14 @@ impl Report<'_> {
         let latency = format!("p50 {p50}, p99 {p99} at {load}; --verbose shows more");
         let mut effects = Vec::new();
         self.add_duplicates(&mut |label, text| effects.push(format!("{label}: {text}")));
-        faults
-            + &self.entries("recovery", self.recovery_summary())
-            + &self.entries("backlog", self.backlog())
-            + &self.entries("latency", (samples > 0).then_some(latency))
-            + &self.entries("busiest", self.bottleneck())
-            + &self.entries("late", self.late_records())
-            + &self.entries("effects", effects)
+        let mut part = PagePart::default();
+        part.each("recovery", self.recovery_summary());
+        part.each("backlog", self.backlog());
+        part.each("latency", (samples > 0).then_some(latency));
+        part.each("busiest", self.bottleneck());
+        part.each("late", self.late_records());
+        part.each("effects", effects);
+        part
     }
 
     fn recovery_summary(&self) -> Option<String> {

@@ -59,7 +59,7 @@ pub(crate) fn story(report: &Report<'_>) -> String {
     if outcome.checkpoints.triggered > 0 {
         out += &checkpoints_line(outcome);
     }
-    out + &line("verdict", &outcome.verdict.summary())
+    out + &line("verdict", &outcome.summary())
 }
 
 fn line(label: &str, text: &str) -> String {

@@ -11,6 +11,7 @@ use stormglass_scenarios::outcome::recording::{Bucket, RunHistory, TimeSeries};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::page::Style;
+use crate::report::PagePart;
 use crate::summary::report::Report;
 use crate::text::words::{self, count};
 
@@ -27,18 +28,18 @@ const MAX_VALUE_WIDTH: usize = 24;
 const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// Renders the sparklines; empty if the run's history was not recorded.
-pub fn page(report: &Report<'_>) -> String {
-    let Some(history) = &report.outcome.recording else { return String::new() };
+pub fn section(report: &Report<'_>) -> PagePart {
+    let Some(history) = &report.outcome.recording else { return PagePart::default() };
     let series = &history.series;
     let available =
         report.terminal.width().saturating_sub(2 + LABEL_WIDTH + 2 + MAX_VALUE_WIDTH).max(8);
     let length = series.buckets.len().min(MAX_LENGTH).min(available);
     if length < 2 {
-        return String::new();
+        return PagePart::default();
     }
     let duration = series.width * series.buckets.len() as u64;
     let column_span = Span::nanos(duration.as_nanos() / length as u64);
-    let mut out = report.heading(&format!("Over time ({} per column)", words::span(column_span)));
+    let mut out = String::new();
     let mut row = |label: &str, values: &[u64], max_text: String| {
         let label =
             report.terminal.styled(Style::Dim, label) + &" ".repeat(LABEL_WIDTH - label.len());
@@ -67,7 +68,7 @@ pub fn page(report: &Report<'_>) -> String {
             + &" ".repeat(LABEL_WIDTH - "faults".len());
         out.push_str(&format!("  {label}{}\n", report.terminal.styled(Style::Yellow, &marks)));
     }
-    out
+    PagePart::of_text(format!("Over time ({} per column)", words::span(column_span)), out)
 }
 
 /// Splits the buckets into `length` groups, one per sparkline column.

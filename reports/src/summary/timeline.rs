@@ -26,6 +26,7 @@ use stormglass_sim::time::Instant;
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::page::Style;
+use crate::report::PagePart;
 use crate::summary::report::Report;
 use crate::text::words::{self, Names, count, plural};
 
@@ -66,7 +67,7 @@ struct Line {
     last_at: Instant,
 }
 
-pub fn page(report: &Report<'_>) -> String {
+pub fn section(report: &Report<'_>) -> PagePart {
     let names = report.names();
     let events = collect_events(report);
     let columns = column_nodes(&names.places, &events);
@@ -75,7 +76,7 @@ pub fn page(report: &Report<'_>) -> String {
         lines.iter().map(|line| words::instant(line.first.at).len()).max().unwrap_or(0);
     let headings: Vec<String> =
         columns.iter().map(|node| column_heading(&names.places, *node)).collect();
-    let mut out = report.heading(&format!("Timeline: {}", plural(lines.len() as u64, "line")));
+    let mut out = String::new();
     let dim = |text: &str| report.terminal.styled(Style::Dim, text);
     for line in LEGEND {
         out.push_str(&format!("  {}\n", dim(line)));
@@ -90,7 +91,7 @@ pub fn page(report: &Report<'_>) -> String {
         let at = words::instant(line.first.at);
         out.push_str(&format!("  {at:>time_width$}  {cells}  {}\n", line_text(line)));
     }
-    out
+    PagePart::of_text(format!("Timeline: {}", plural(lines.len() as u64, "line")), out)
 }
 
 fn line_text(line: &Line) -> String {

@@ -11,7 +11,6 @@ use stormglass_studies::failure::case::Case;
 
 use super::REPLAY;
 use crate::cli::{self, Cli, ExitStatus};
-use crate::command::result::exit_status;
 use crate::files;
 use crate::prelude::*;
 
@@ -67,15 +66,15 @@ fn a_missed_threshold_fails_a_run_its_case_and_a_campaign() {
     let run = simulation.run(3);
     assert!(run.page.starts_with("missed: latency.p99 is "), "{}", run.page);
     assert!(run.page.contains(", threshold < 1ms\n"), "{}", run.page);
-    let [missed] = run.outcome.violations() else { panic!("{:?}", run.outcome.verdict) };
+    let [missed] = run.outcome.violations() else { panic!("{:?}", run.outcome.findings) };
     assert_eq!(missed.subject.to_string(), "latency.p99");
-    assert_eq!(exit_status(&run.outcome.verdict), ExitStatus::Broken);
+    assert_eq!(ExitStatus::from(run.outcome.verdict), ExitStatus::Broken);
 
     let file = std::fs::read_dir(&folder).expect("it was made").next().expect("it has a case");
     let path = file.expect("it can be read").path();
     let case = Case::from_json(&files::read(&path).unwrap(), "it").expect("it was just written");
     let replayed = case.setup(&Registry::default(), &catalog::file).expect("it is complete").run();
-    assert_eq!((replayed.digest, replayed.verdict), (run.outcome.digest, run.outcome.verdict));
+    assert_eq!((replayed.digest, replayed.findings), (run.outcome.digest, run.outcome.findings));
 
     let [results, junit] = ["results", "junit.xml"].map(|name| folder.join(name));
     let cli = ["stormglass", "campaign", "word-count", "--seeds", "2", "--set", SMALL[0], "--set"];
@@ -140,7 +139,7 @@ fn a_failure_names_the_line_and_is_replayed_in_its_test() {
     let first = fail(None);
     assert!(first.contains("panicked at reports/src/testing/tests.rs:"), "{first}");
     assert_eq!(first.matches("this word is too much").count(), 1, "{first}");
-    assert!(first.contains("\npanic   reports/src/testing/tests.rs:"), "{first}");
+    assert!(first.contains("\npanic    reports/src/testing/tests.rs:"), "{first}");
 
     let command = first.lines().find_map(|line| line.split_once(REPLAY)).expect("it is printed");
     let (case, test) = command.1[1..].split_once(' ').expect("a test follows");

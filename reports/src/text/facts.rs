@@ -32,6 +32,7 @@ fn fact_to_json(fact: Fact, names: &Names<'_>) -> Value {
         Fact::Missing => Value::Null,
         Fact::Word(word, _) => word.into(),
         Fact::Number(n) | Fact::Id(n, _) => n.into(),
+        Fact::Generation(generation) => generation.0.into(),
         Fact::Partition(partition) => partition.0.into(),
         Fact::Hex(word) => format!("{word:016x}").into(),
         Fact::Flag(flag) => flag.into(),

@@ -6,16 +6,17 @@ use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::RegisterOp;
 use stormglass_cluster::observation::fact::Fact;
+use stormglass_flink_rules::HazardKind;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::expectations::WrongState;
 use stormglass_verdict::finding::{Finding, MessageTemplate, RegisterCall};
 
-use crate::page::printable;
+use crate::text::difference::{TableDiff, Wording, cells, excerpts};
+use crate::text::rows;
 use crate::text::words::{Names, amount, count, instant, plural, tuple};
-use crate::text::{rows, script};
 
-/// Number of characters that are shown on each side of the first difference of two values.
-const CONTEXT_CHARS: usize = 40;
+/// Maximum number of listed differences from the expected rows.
+const MAX_LISTED_ROWS: usize = 10;
 const POSITION_NOTE: &str =
     " (for the result of a timer, the offset says when it fired and names no record)";
 
@@ -82,13 +83,7 @@ impl Names<'_> {
             }
             Finding::Unfinished { what } => self.unfinished_run(what),
             Finding::Submitted { of: submitted, finding } => {
-                let names = Names {
-                    places: submitted.places.clone(),
-                    topology: &submitted.topology,
-                    trace: None,
-                    script: None,
-                };
-                format!("{}: {}", submitted.name, names.finding(finding))
+                format!("{}: {}", submitted.name, Names::of_job(submitted).finding(finding))
             }
             Finding::Panicked { message, event, seed, executing } => {
                 let origin = match executing {
@@ -121,7 +116,12 @@ impl Names<'_> {
             other => {
                 let (template, mut facts) = other.told();
                 // The first fact of a name fills its placeholder.
-                facts.splice(0..0, self.example_row(other).map(|row| ("example", Fact::Text(row))));
+                if let Some(rows) = self.difference(other).example() {
+                    facts.splice(
+                        0..0,
+                        ["example", "missing"].map(|name| (name, Fact::Text(rows.clone()))),
+                    );
+                }
                 let is_unclear = other.element().is_none() && self.may_name_timer_result(&facts);
                 self.fill(template, &facts, None) + if is_unclear { POSITION_NOTE } else { "" }
             }
@@ -131,16 +131,9 @@ impl Names<'_> {
     fn wrong_state(&self, wrong: &WrongState) -> String {
         let texts = [&wrong.found, &wrong.expected].map(|value| match value {
             Value::Null => "nothing".to_string(),
-            _ => printable(&value.to_string()),
+            _ => value.to_string(),
         });
-        let same =
-            texts[0].chars().zip(texts[1].chars()).take_while(|(one, other)| one == other).count();
-        let (start, end) = (same.saturating_sub(CONTEXT_CHARS), same + CONTEXT_CHARS);
-        let dots = |is_cut: bool| if is_cut { "…" } else { "" };
-        let [found, expected] = texts.map(|text| {
-            let part = String::from_iter(text.chars().take(end).skip(start));
-            format!("{}{part}{}", dots(start > 0), dots(text.chars().count() > end))
-        });
+        let [found, expected] = excerpts([&texts[0], &texts[1]]);
         let (task, key) = (self.task(wrong.task), tuple(&wrong.key));
         format!(
             "{task} saved wrong state in checkpoint {}: key {key} has {found} in `{}`; expected \
@@ -149,17 +142,45 @@ impl Names<'_> {
         )
     }
 
-    /// Formats the example of a wrong table with the columns of the script.
-    pub(crate) fn example_row(&self, finding: &Finding) -> Option<String> {
+    /// Returns the wrong rows that a finding gives as an example.
+    pub(crate) fn difference(&self, finding: &Finding) -> TableDiff {
+        let mut diff = TableDiff::default();
         match finding {
             Finding::TableDiffers { component, example, .. }
             | Finding::FlinkDiffers { component, example, .. }
             | Finding::PlanDiffers { component, example, .. }
             | Finding::HazardOccurred { component, example, .. } => {
-                script::row(self.script?, self.component(*component), &example.as_ref()?.0)
+                diff = TableDiff::of_sink(self.script, self.component(*component));
+                example.0.iter().for_each(|(row, copies)| diff.add(cells(row), *copies));
             }
-            _ => None,
+            Finding::RowsDamaged { missing, extra, .. } => {
+                missing.iter().for_each(|row| diff.add_json(&row.0, -1));
+                extra.iter().for_each(|row| diff.add_json(&row.0, 1));
+            }
+            _ => {}
         }
+        if let Finding::HazardOccurred { hazard, .. } = finding
+            && hazard.0 == HazardKind::SinkKey.name()
+        {
+            diff.wording = Wording::Collision;
+        }
+        diff
+    }
+
+    /// Lists the rows in which a table differs from the expected rows of the user.
+    pub(crate) fn wrong_rows(&self, finding: &Finding) -> Vec<(&'static str, String)> {
+        let (sink, rows) = match finding {
+            Finding::RowsDiffer { sink, difference, .. } => (sink, difference),
+            Finding::Submitted { finding, .. } => return self.wrong_rows(finding),
+            _ => return Vec::new(),
+        };
+        let mut wrong =
+            TableDiff { columns: Vec::new(), ..TableDiff::of_sink(self.script, &sink.0) };
+        let mut repeated = TableDiff { wording: Wording::Repetition, ..wrong.clone() };
+        rows.unexpected.iter().for_each(|(row, copies)| wrong.add_json(row, *copies as i64));
+        rows.missing.iter().for_each(|(row, copies)| wrong.add_json(row, -(*copies as i64)));
+        rows.repeated.iter().for_each(|(row, copies)| repeated.add_json(row, *copies as i64));
+        [wrong, repeated].iter().flat_map(|diff| diff.lines(MAX_LISTED_ROWS)).collect()
     }
 
     /// Whether the facts name a record, and a component that can get results of event-time timers.

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
+use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_verdict::checks::{CheckFacts, Warning};
 use stormglass_verdict::finding::{Finding, Violation, Witness};
 
@@ -36,7 +36,7 @@ impl<'a> OutcomeJson<'a> {
         let bottleneck = bottleneck
             .map(|facts| json!({ "component": facts.component, "busy_ppm": facts.busiest }));
         OutcomeJson {
-            verdict: verdict(&outcome.verdict, names),
+            verdict: verdict(outcome, names),
             checks: outcome.checks.iter().map(|result| check(result, names)).collect(),
             warnings: outcome.warnings.iter().map(|found| warning(found, names)).collect(),
             script: Vec::new(),
@@ -70,29 +70,22 @@ fn warning(warning: &Warning, names: &Names<'_>) -> Value {
     json!({ "warning": warning.name(), "sentence": names.warning(warning) })
 }
 
-fn verdict(verdict: &Verdict, names: &Names<'_>) -> Value {
-    match verdict {
-        Verdict::Holds => json!({ "verdict": verdict.name() }),
-        Verdict::Broken { violations } => {
-            let violations: Vec<Value> = violations.iter().map(|v| violation(v, names)).collect();
-            json!({ "verdict": verdict.name(), "violations": violations })
-        }
-        Verdict::CouldNotJudge(unjudged) => {
-            let mut value = json!({
-                "verdict": verdict.name(),
-                "cause": unjudged.cause,
-                "reason": unjudged.why.name(),
-                "why": names.unjudged_reason(&unjudged.why),
-                "proofs": unjudged.proofs,
-            });
-            if let Why::JobFailed { failures, strategy, last } = &unjudged.why {
-                value["restart_strategy"] = json!(strategy);
-                value["failures"] = json!(failures);
-                value["last_failure"] = witness_json(last, names);
-            }
-            value
-        }
+fn verdict(outcome: &RunOutcome, names: &Names<'_>) -> Value {
+    let mut value = json!({ "verdict": outcome.verdict });
+    if outcome.verdict.is_failure() {
+        value["violations"] = outcome.violations().iter().map(|it| violation(it, names)).collect();
     }
+    let Some(unjudged) = outcome.unjudged() else { return value };
+    value["cause"] = json!(unjudged.cause);
+    value["reason"] = json!(unjudged.why.name());
+    value["why"] = json!(names.doubt(unjudged));
+    value["proofs"] = json!(unjudged.proofs);
+    if let (Why::JobFailed { failures, strategy, last }, None) = (&unjudged.why, &unjudged.job) {
+        value["restart_strategy"] = json!(strategy);
+        value["failures"] = json!(failures);
+        value["last_failure"] = witness_json(last, names);
+    }
+    value
 }
 
 pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {

@@ -360,7 +360,10 @@ impl<'a> LifeWriter<'a> {
                 };
                 let reason = restart
                     .map_or(String::new(), |restart| format!(" ({})", restart_reason(restart)));
-                format!("restarts the job{from}, as generation {}{reason}", generation.0)
+                format!(
+                    "restarts the job{from}, as generation {}{reason}",
+                    words::generation(generation)
+                )
             }
             O::Queue(QueueBrokerEvent::Delivered { task, root, returns, .. }) => format!(
                 "delivers {} to {}{}",

@@ -9,22 +9,21 @@ use stormglass_scenarios::outcome::rows::{FIRST_ROWS, SinkRows};
 use stormglass_sim::time::Instant;
 
 use crate::page::{self, Align, Table, Terminal};
+use crate::report::PagePart;
 use crate::summary::report::Report;
 use crate::text::script;
-use crate::text::words::{self, count, plural};
+use crate::text::words::{self, plural};
 
 /// Maximum width of a value in the report of a run, in columns.
 const MAX_VALUE_WIDTH: usize = 32;
-/// Maximum number of rows listed per kind of difference.
-const MAX_LISTED_ROWS: usize = 10;
 
 /// Renders the first rows of each sink that published any.
-pub fn preview(report: &Report<'_>) -> String {
+pub fn preview(report: &Report<'_>) -> Vec<PagePart> {
     let sinks = report.outcome.rows.iter().filter(|rows| !rows.changes.is_empty());
-    sinks.map(|rows| sink_preview(report, rows)).collect::<Vec<_>>().join("\n")
+    sinks.map(|rows| sink_preview(report, rows)).collect()
 }
 
-fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> String {
+fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> PagePart {
     let shown = &rows.changes[..rows.changes.len().min(FIRST_ROWS)];
     let published = report.outcome.published.get(&rows.sink).copied();
     let is_all = shown.len() < FIRST_ROWS || published == Some(shown.len() as u64);
@@ -43,7 +42,7 @@ fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> String {
     columns.extend(
         rows.fields.iter().map(|field| Column::from_field(field, &values, MAX_VALUE_WIDTH)),
     );
-    report.heading(&heading) + &render_folded(&columns, 2, report.terminal)
+    PagePart::of_text(heading, render_folded(&columns, 2, report.terminal))
 }
 
 /// Renders columns as a table. Those that do not fit continue in a table below.
@@ -232,33 +231,12 @@ pub fn unmatched_note(rows: &SinkRows) -> String {
     }
 }
 
-/// Returns the non-empty groups of missing, unexpected and repeated rows, each with its label.
-fn difference_groups(difference: &RowDifference) -> impl Iterator<Item = (&str, &[(String, u64)])> {
-    let RowDifference { missing, unexpected, repeated } = difference;
-    let groups = [("missing", missing), ("unexpected", unexpected), ("repeated", repeated)];
-    groups.into_iter().filter(|(_, rows)| !rows.is_empty()).map(|(label, rows)| (label, &rows[..]))
-}
-
 /// Summarises a difference: `2 rows missing, 1 row unexpected`.
 pub fn summarise_difference(difference: &RowDifference) -> String {
-    let number = |(label, rows): (&str, &[(String, u64)])| {
+    let RowDifference { missing, unexpected, repeated } = difference;
+    let groups = [("missing", missing), ("unexpected", unexpected), ("repeated", repeated)];
+    let numbers = groups.iter().filter(|(_, rows)| !rows.is_empty()).map(|(label, rows)| {
         format!("{} {label}", plural(rows.iter().map(|(_, times)| times).sum(), "row"))
-    };
-    difference_groups(difference).map(number).collect::<Vec<_>>().join(", ")
-}
-
-/// Lists the first wrong rows of each kind, one per line.
-pub fn list_difference(difference: &RowDifference) -> String {
-    let mut out = String::new();
-    for (label, rows) in difference_groups(difference) {
-        for (row, times) in rows.iter().take(MAX_LISTED_ROWS) {
-            let times =
-                if *times > 1 { format!(" ({} times)", count(*times)) } else { String::new() };
-            out.push_str(&format!("    {label:<12}{}{times}\n", page::printable(row)));
-        }
-        if let Some(more) = rows.len().checked_sub(MAX_LISTED_ROWS).filter(|more| *more > 0) {
-            out.push_str(&format!("    {label:<12}and {} more\n", count(more as u64)));
-        }
-    }
-    out
+    });
+    Vec::from_iter(numbers).join(", ")
 }

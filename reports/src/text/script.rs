@@ -77,14 +77,14 @@ pub(crate) fn sink_title(parsed: &ScenarioScript, sink: &str) -> String {
     bare_query(parsed, sink).unwrap_or_else(|| sink.to_string())
 }
 
-/// Formats a row of a sink with its columns: `(region="north", orders=4)`.
-pub(crate) fn row(parsed: &ScenarioScript, sink: &str, values: &[Value]) -> Option<String> {
+/// Returns the names of the columns of a sink, and of those of its primary key.
+pub(crate) fn columns_and_key(parsed: &ScenarioScript, sink: &str) -> Option<[Vec<String>; 2]> {
     let output = parsed.script().outputs().into_iter().find(|output| output.sink == sink)?;
-    let cells = output.columns.iter().zip(values).map(|((column, _), value)| {
-        format!("{column}={}", binary_value(value).unwrap_or_else(|| value.to_string()))
-    });
-    (output.columns.len() == values.len())
-        .then(|| format!("({})", Vec::from_iter(cells).join(", ")))
+    let key = output
+        .target
+        .into_iter()
+        .flat_map(|table| table.key.iter().map(|at| table.columns[*at].name.clone()));
+    Some([output.columns.into_iter().map(|(name, _)| name).collect(), key.collect()])
 }
 
 /// Formats bytes that are not readable text as a literal of SQL: `x'00000009'`.

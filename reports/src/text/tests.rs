@@ -12,7 +12,7 @@ use stormglass_cluster::raft::{Index, ReplicaId, Term};
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::{TopicFacts, Why};
+use stormglass_scenarios::outcome::{CodeFailure, Overload, Shortfall, TopicFacts, Why};
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
@@ -24,7 +24,7 @@ use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{
     ClusterFinding as C, ElementKind, Finding as F, FindingTopology, Invariant, LogEntry,
     MissingStep, OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow,
-    StreamElement, TupleId, UserText, Witness,
+    StreamElement, TupleId, UserText, Witness, WrongRows,
 };
 use stormglass_verdict::layout::ClusterLayout;
 use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
@@ -205,16 +205,16 @@ fn every_finding_has_its_sentence() {
         F::TableDiffers {
             component: sink,
             rows: 2,
-            example: Some(OutputRow(vec![Value::from("a"), Value::from(2)])),
+            example: WrongRows(vec![(vec![Value::from("a"), Value::from(2)], -1)]),
         },
         F::FlinkDiffers {
             component: sink,
             version: Name("2.3.0".into()),
             reference: Name("its query means".into()),
             rows: 1,
-            example: None,
+            example: WrongRows::default(),
         },
-        F::PlanDiffers { component: sink, rows: 1, example: None },
+        F::PlanDiffers { component: sink, rows: 1, example: WrongRows::default() },
         F::OperatorDiffers {
             task,
             difference: UserText("did not emit (1)".into()),
@@ -224,6 +224,9 @@ fn every_finding_has_its_sentence() {
         F::StateInField { component: counts, root },
         F::NotRepeatable { component: counts, root },
         F::RehearsalDiffers { seed: 7 },
+        F::DrainIncomplete { component: sink },
+        F::SkipDiffers { until: Span::mins(9), worked: Span::mins(6), twin_worked: Span::mins(7) },
+        F::BranchDiffers { branched: Span::secs(3) },
         F::ExecutedBeforeRestore { task, root, generation },
         F::OutOfOrder {
             task,
@@ -395,10 +398,22 @@ fn every_finding_has_its_sentence() {
             hazard: Name("ttl".to_string()),
             component: sink,
             rows: 2,
-            example: Some(OutputRow(vec![Value::from("a"), Value::from(2)])),
+            example: WrongRows(vec![(vec![Value::from("a"), Value::from(2)], -1)]),
             cause: UserText("job.sql:3: a group expires, and starts again".to_string()),
         },
+        F::FateRefused {
+            rule: Name("late-rows".into()),
+            count: 3,
+            effect: Name("rows lost".into()),
+            place: Name("orders".into()),
+            detail: None,
+        },
         F::NoCheckpoints { effects: UserText("the first failure ends the job".into()) },
+        F::UpgradeRefused {
+            effect: Name("refused at task start".into()),
+            owner: Name("count".into()),
+            reason: Name("the state has another key".into()),
+        },
         F::UpgradeHarmed {
             effect: Name("lost".into()),
             owner: Name("count".into()),
@@ -504,7 +519,6 @@ fn every_finding_about_the_cluster_has_its_sentence() {
         (node(Role::Client), C::ConfirmedInVain { request: 1 }),
         (node(Role::Client), C::RefusedInVain { request: 1 }),
         (worker, C::ReadAgain { task, root: root(17), generation: G1 }),
-        (leader, C::NothingExecuted { tasks: 2, waited }),
         (worker, C::TaskIdle { task, waited }),
         (worker, C::NoMember { generation: G2 }),
         (broker, C::CommittedMissing { partition: Partition(1), end: 7, committed: 9 }),
@@ -559,7 +573,7 @@ fn every_finding_about_the_cluster_has_its_sentence() {
 fn every_reason_has_its_sentence() {
     let cluster = Cluster::new();
     let (component, task) = (cluster.component("count"), cluster.task("publish"));
-    let (gone, restored, outputs, root) = (CHECKPOINT, OLDER, 12, root(7));
+    let (gone, root) = (CHECKPOINT, root(7));
     let (outage, timeout) = (Span::secs(12), Span::secs(10));
     let (store, worker) = (cluster.node(Role::Store, 1), cluster.node(Role::Supervisor, 1));
     let unfinished = |pending, failing| Why::Unfinished {
@@ -588,20 +602,34 @@ fn every_reason_has_its_sentence() {
     let all = [
         Why::NeverDisturbed,
         Why::Unaudited { sink: Name("totals".into()), reason: Name("unknown-state".into()) },
-        Why::NoRows { records: 200, sink: Name("totals".to_string()) },
-        Why::WindowStillOpen { window: Span::hours(1) },
         Why::TooManyOrders { register: 3, operations: 41 },
-        Why::CheckpointDestroyed { gone, restored },
-        Why::AcknowledgedInputLost { gone, restored },
-        Why::AllCheckpointsDestroyed,
-        Why::Overloaded { most: 81_600, arrive: 100_000, bottleneck: Some(Bottleneck::Task(task)) },
-        Why::TimeoutsTooShort { bottleneck: Bottleneck::Device(store, Device::Disk) },
-        Why::NeedsAllWorkers { bottleneck: Bottleneck::Device(worker, Device::Cpu) },
-        Why::ReplaysThrottled,
-        Why::BacklogTooLarge,
-        Why::StateTooLarge { most: 5 * 1024 * 1024 },
+        Shortfall {
+            most: 81_600,
+            arrive: 100_000,
+            bottleneck: Some(Bottleneck::Task(task)),
+            is_tolerable: false,
+        }
+        .why(),
+        Why::Overloaded {
+            what: Box::new(Overload {
+                bottleneck: Some(Bottleneck::Device(store, Device::Disk)),
+                ..Overload::default()
+            }),
+        },
+        Why::Overloaded {
+            what: Box::new(Overload {
+                exceeded: vec!["cluster.deploy-timeout".into()],
+                restarts: 7,
+                bottleneck: Some(Bottleneck::Device(worker, Device::Cpu)),
+                remedy: vec!["cluster.deploy-timeout=100s".into()],
+                shortfall: None,
+            }),
+        },
         Why::EventLimit { limit: 1_000_000, task: Some(task) },
         Why::MemoryLimit { limit: 1_000_000, task: None },
+        unfinished(Pending::Stop, None),
+        blocked_by(Obstacle::Inactive),
+        blocked_by(Obstacle::Alignment { partition: Partition(1), by: Partition(0) }),
         unfinished(Pending::Acknowledgements { partition, done: 9, records: 250 }, None),
         unfinished(Pending::Committed { partition, committed: 9, records: 250 }, None),
         unfinished(Pending::Waiting { batches: 1 }, None),
@@ -616,56 +644,21 @@ fn every_reason_has_its_sentence() {
         aborted(AbortReason::Declined),
         restarted(Suspicion::DeployTimeout),
         restarted(Suspicion::TaskFailed),
-        Why::OutputsDestroyed { outputs },
-        Why::OutputsExpired { outputs, outage, timeout, enough: None },
-        Why::RecordsGone { first: root, last: Root(9), retention: Some(Span::secs(3)) },
-        Why::RecordsGone { first: root, last: Root(9), retention: None },
-        Why::RecordFails {
-            root,
-            component,
-            topic: Name("input".to_string()),
-            partition: 0,
-            offset: 7,
-            text: UserText("%&!".to_string()),
-            error: error.clone(),
-        },
-        Why::BoltFails { component, error: error.clone() },
-        Why::ReplayFails { component, error: error.clone() },
-        Why::ProgramFails { component, error: error.clone(), output: error.clone() },
+        CodeFailure {
+            record: Some((root, UserText("%&!".into()))),
+            ..CodeFailure::new(component, error.clone())
+        }
+        .into(),
+        CodeFailure { needs_replay: true, ..CodeFailure::new(component, error.clone()) }.into(),
         Why::NotRepeatable { component, why: error.clone() },
-        Why::NeverAcked { component, note: error.clone() },
         Why::RowsNotComparable { why: error.clone() },
         Why::TimingDecides {
             sink: Name("sum-out".into()),
             key: Name("topology.components.sum.key".into()),
         },
-        Why::NotSummable {
-            sink: component,
-            field: Name("euros".to_string()),
-            value: UserText("0.5".to_string()),
-            root,
-        },
         Why::JobFailed { failures: 4, strategy: Name("fixed-delay".to_string()), last },
-        Why::UpstreamFailed {
-            scenario: Name("page-views".to_string()),
-            seed: 7,
-            verdict: Name("broken (no-loss)".to_string()),
-        },
-        Why::OldJobUnjudged { verdict: Name("not judged".into()) },
-        Why::NoSavepoint,
-        Why::NoCheckpoint { why: Name("it is gone".into()) },
-        Why::UpgradeRefused {
-            effect: Name("refused at task start".into()),
-            component: Name("count".into()),
-            reason: Name("the state has another key".into()),
-        },
+        Why::NoSavepoint { error: None },
         Why::NotSimulated { reason: Name("`LOOKUP` in line 3 has no effect here".into()) },
-        Why::LeftInactive,
-        Why::HeldByAlignment { partition: Partition(1), by: Partition(0) },
-        Why::SubmittedUnjudged {
-            topology: Name("page-views".to_string()),
-            verdict: Name("not judged (overloaded)".to_string()),
-        },
     ];
     assert_all(Why::NAMES, all.iter().map(Why::name));
     let names = cluster.names();
@@ -684,6 +677,7 @@ fn every_reason_has_its_sentence() {
     let copies = vec![copy("store-1", DamageKind::NeverSynced)];
     let proofs = [
         LossProof::Quorum { voters: 3, logs: vec![wiped, rotted] },
+        LossProof::Core { part: Name("store".into()) },
         LossProof::Checkpoint { checkpoint: 4, file, holders: Vec::new(), copies },
         LossProof::Outputs { log: copy("receiver", DamageKind::Overwritten) },
         LossProof::Assumption { outage, timeout },
@@ -702,6 +696,7 @@ fn every_invariant_is_stated() {
 #[test]
 fn a_topic_says_what_its_readers_miss_or_see_twice_or_late() {
     let facts = TopicFacts {
+        findings: Default::default(),
         children: Default::default(),
         scenario: "page-views".to_string(),
         verdict: "broken (no-loss)".to_string(),
@@ -726,17 +721,9 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
     let name = |text: &str| Name(text.to_string());
     let [spout, bolt, sink] = ["words", "count", "publish"].map(name);
     let skipped = [
-        Skipped::NotClaimed { guarantee: name("at-least-once") },
-        Skipped::NoOracle,
-        Skipped::StateNotObserved,
         Skipped::NotRepeated,
-        Skipped::NeedsCheckpoints,
-        Skipped::AfterViolation,
-        Skipped::CheckpointsLost,
         Skipped::Unfinished,
-        Skipped::CutShort,
         Skipped::AlreadyDecided,
-        Skipped::Endless,
         Skipped::EventTimeLost,
         Skipped::Overtaken,
         Skipped::UsesClock,
@@ -751,7 +738,6 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::DiskDamaged,
         Skipped::UnknownState { bolt: name("count"), key: OutputRow(vec![7.into()]) },
         Skipped::NoSample,
-        Skipped::Undecided,
     ];
     assert_all(Skipped::NAMES, skipped.iter().map(Skipped::name));
     let (time, partition, newest) = (Span::secs(40), 2, Some(name("2026-01-01 00:00:00.000")));
@@ -761,22 +747,14 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             component: sink.clone(),
             note: UserText("it has failed 2 of its tuples".into()),
         },
-        Warning::GuaranteeEndsAtSink {
-            sink: sink.clone(),
-            why: UserText("only its input was compared".into()),
-        },
-        Warning::SettingAssumed { condition: UserText("your cluster enables checkpoints".into()) },
         Warning::NoCheckpoints { effects: UserText("the first failure ends the job".into()) },
         Warning::TransactionsExpired { count: 3, timeout: Span::secs(10) },
+        Warning::FlinkKeepsWorker { left: 2 },
+        Warning::StormKeepsWorker { left: 2 },
+        Warning::FlinkLacksSlots { left: 2, needed: 3 },
+        Warning::TransactionsLeft { sink: sink.clone(), count: 2 },
         Warning::FlinkDefect { place: name("line 6"), defect: UserText("a defect".into()) },
         Warning::SpoutRanDry { spout: sink.clone(), tuples: 20 },
-        Warning::RowsTolerated {
-            sink: sink.clone(),
-            lost: 0,
-            changed: 0,
-            repeated: 3,
-            cause: None,
-        },
         Warning::FallsBehind { job: Name("enrich".into()), most: 26_700, arrive: 40_000 },
         Warning::WatermarkStood {
             bolt: bolt.clone(),
@@ -815,12 +793,6 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             disorder: name("20 s"),
         },
         Warning::UnusedTimes { table: name("orders"), records: 3 },
-        Warning::ParseErrorsIgnored {
-            table: name("orders"),
-            dropped: 1,
-            damaged: 2,
-            error: UserText("it is no JSON object".into()),
-        },
         Warning::MetadataIgnored {
             table: name("orders"),
             column: name("offset"),

@@ -3,28 +3,58 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_cluster::observation::fact::IsFact;
 use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
-use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
+use stormglass_scenarios::outcome::assumptions::Assumed;
+use stormglass_scenarios::outcome::{CodeFailure, Overload, RunOutcome, Unjudged, Verdict, Why};
 use stormglass_sim::fault::DamageKind;
 use stormglass_verdict::checks::{Skipped, Warning};
+use stormglass_verdict::finding::FindingTopology;
 use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
 
-use crate::text::script;
 use crate::text::words::{Names, count, instant, plural, span};
-
-/// Says how many records queues have removed, if any.
-pub(crate) fn removed_records(outcome: &RunOutcome) -> Option<String> {
-    let input = &outcome.input;
-    (input.removed > 0).then(|| {
-        let records = plural(input.records, "record");
-        format!("a queue has removed {} of {records}", count(input.removed))
-    })
-}
+use crate::text::{fates, script};
 
 impl Names<'_> {
-    /// Explains why a run is not judged.
+    pub(super) fn of_job(job: &FindingTopology) -> Names<'_> {
+        Names { places: job.places.clone(), topology: &job.topology, trace: None, script: None }
+    }
+
+    /// Explains why a run is not judged, with the names of the job that the reason is about.
+    pub fn doubt(&self, doubt: &Unjudged) -> String {
+        match &doubt.job {
+            Some(job) => {
+                format!("{}: {}", job.name, Names::of_job(job).unjudged_reason(&doubt.why))
+            }
+            None => self.unjudged_reason(&doubt.why),
+        }
+    }
+
+    fn code_failure(&self, failure: &CodeFailure) -> String {
+        let mut sentence = self.title(self.component(failure.component)) + " fails";
+        if let Some((root, text)) = &failure.record {
+            let (topic, partition) = self.topology.topic_of(root.partition());
+            let (topic, offset) = (self.topic(topic), root.offset());
+            let text = script::binary(text.0.as_bytes()).unwrap_or_else(|| text.0.clone());
+            sentence += &format!(
+                " on the record at offset {offset} of partition {partition} of topic {topic}, \
+                 \"{text}\""
+            );
+        }
+        sentence += &format!(": {}", failure.error);
+        if failure.needs_replay {
+            sentence += "; at-least-once recovery delivers records again, so use exactly-once \
+                         checkpoints, or remove duplicates before it";
+        }
+        sentence
+    }
+
+    /// Explains a reason that is about this job.
     pub fn unjudged_reason(&self, why: &Why) -> String {
+        if let Why::Overloaded { what } = why {
+            return self.overload(what);
+        }
         if let Why::Unfinished { what } = why {
             return self.unfinished_run(what);
         }
@@ -37,10 +67,8 @@ impl Names<'_> {
                 self.observation(&last.observation)
             );
         }
-        let mut why = why.clone();
-        if let Why::RecordFails { text, topic, .. } = &mut why {
-            text.0 = script::binary(text.0.as_bytes()).unwrap_or_else(|| text.0.clone());
-            topic.0 = self.topic(&topic.0);
+        if let Why::CodeFails { failure } = why {
+            return self.code_failure(failure);
         }
         let (template, facts) = why.told();
         self.fill(template, &facts, None)
@@ -72,6 +100,7 @@ impl Names<'_> {
         let uncompared = outcome.uncompared().map(|why| {
             (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
         });
+        let assumed = outcome.assumptions.iter().map(|assumed| self.assumption(assumed));
         let allowed = outcome.deviations().map(|deviation| {
             let cause = deviation.cause.name();
             match deviation.hazard() {
@@ -79,10 +108,31 @@ impl Names<'_> {
                 None => ("rows-differ", format!("visible rows differ for a legal cause: {cause}")),
             }
         });
-        let removed = removed_records(outcome).map(|sentence| ("records-removed", sentence));
-        let all = of_job.chain(uncompared).chain(allowed).chain(removed);
+        let harms = outcome.fates.harms().map(|fate| ("data-lost", fates::describe(fate)));
+        let all = of_job.chain(uncompared).chain(allowed).chain(harms).chain(assumed);
         let named = all.filter(|_| outcome.verdict == Verdict::Holds);
         named.map(|(name, sentence)| (name.to_string(), sentence)).collect()
+    }
+
+    /// Returns the name of an assumption, and its sentence.
+    pub fn assumption(&self, assumed: &Assumed) -> (&'static str, String) {
+        match assumed {
+            Assumed::Source { source } => {
+                ("untested-source", format!("{source} has a stand-in, so its recovery is untested"))
+            }
+            Assumed::Sink { sink, reason } => {
+                let reason = reason.unwrap_or("it has a stand-in");
+                ("untested-sink", format!("the guarantee ends at the input of {sink}: {reason}"))
+            }
+            Assumed::Setting { condition } => {
+                ("setting-assumed", format!("on Flink the guarantee holds only if {condition}"))
+            }
+            Assumed::EndOfInput { sink, rows, all } => {
+                let rows = format!("{rows} of {} of {}", plural(*all, "row"), self.title(sink));
+                ("end-of-input", format!("only the end of the sample has released {rows}"))
+            }
+            Assumed::NoRows { remedy } => ("no-rows", format!("no sink got a row: {remedy}")),
+        }
     }
 
     /// Describes a warning about the job.
@@ -113,11 +163,38 @@ impl Names<'_> {
         }
     }
 
+    /// Describes the symptoms of an overload, and its remedy or else its bottleneck.
+    fn overload(&self, overload: &Overload) -> String {
+        let Overload { shortfall, exceeded, restarts, bottleneck, remedy } = overload;
+        let mut text = if let Some(rates) = shortfall {
+            let template = "more work than the cluster can do: even without faults the job manages \
+                            about {most:milli} of {arrive:milli} records/s";
+            self.fill(
+                template,
+                &[("most", rates.most.fact()), ("arrive", rates.arrive.fact())],
+                None,
+            )
+        } else if exceeded.is_empty() {
+            "the job is overloaded, and finishes only on a faster cluster".to_string()
+        } else {
+            format!("the job's work exceeds the limit of `{}`", exceeded.join("` and `"))
+        };
+        if *restarts > 0 && shortfall.is_none() {
+            text += &format!(", with {}", plural(*restarts, "restart"));
+        }
+        if !remedy.is_empty() {
+            text += &format!("; it finishes with `--set {}`", remedy.join(" --set "));
+        } else if let Some(bottleneck) = bottleneck {
+            text += &format!("; the bottleneck is {}", self.format_default(&bottleneck.fact()));
+        }
+        text
+    }
+
     /// Describes a run that did not finish.
     pub(super) fn unfinished_run(&self, standstill: &UnfinishedRun) -> String {
         let UnfinishedRun { after, pending, crash_loop, obstacle } = standstill;
         let exits = crash_loop.as_ref().map(|failing| self.failing_processes(failing));
-        let cause = exits.or_else(|| obstacle.as_ref().map(describe_obstacle));
+        let cause = exits.or_else(|| obstacle.as_ref().map(|it| describe_obstacle(it, self)));
         format!(
             "the job has not finished {after} after the last fault: {}{}",
             self.pending(pending),
@@ -140,6 +217,7 @@ impl Names<'_> {
             Pending::Committed { partition, committed, records } => {
                 part(committed, records, partition) + " are committed"
             }
+            Pending::Stop => "it has not stopped for its upgrade".into(),
             Pending::Waiting { batches } => {
                 format!("{} in topics between tasks", plural(batches.into(), "batch"))
             }
@@ -183,9 +261,16 @@ impl Names<'_> {
 }
 
 /// Describes the obstacle that keeps the job from finishing.
-fn describe_obstacle(obstacle: &Obstacle) -> String {
+fn describe_obstacle(obstacle: &Obstacle, names: &Names<'_>) -> String {
     let in_a_row = |n: u64| format!("{} in a row", plural(n, "checkpoint"));
     match *obstacle {
+        Obstacle::Inactive => "the topology is still deactivated".into(),
+        Obstacle::Alignment { partition, by } => format!(
+            "the spout of {} aligns watermarks, and waits for {}, which gets no more records: add \
+             `.idle_after(..)` to the watermarks",
+            names.topology.partition_name(partition),
+            names.topology.partition_name(by)
+        ),
         Obstacle::Aborted {
             times: n,
             reason: AbortReason::Expired,
@@ -234,6 +319,9 @@ pub fn describe_proof(proof: &LossProof) -> String {
             quorum(*voters),
             describe_destroyed(logs)
         ),
+        LossProof::Core { part } => {
+            format!("lasting faults have left the job too few processes of `{part}`")
+        }
         LossProof::Checkpoint { checkpoint, file, copies, .. } => format!(
             "no store has an undamaged copy of {file}, which checkpoint {checkpoint} needs: {}",
             describe_destroyed(copies)

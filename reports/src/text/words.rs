@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
-use stormglass_api::ids::{ComponentId, TaskId};
+use stormglass_api::ids::{ComponentId, Generation, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::{BEGINNING, END};
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_api::value::Value;
+use stormglass_cluster::cluster::deployments::{deployment_of, first_generation};
 use stormglass_cluster::observation::fact::Fact;
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
 use stormglass_cluster::observation::{Observation, OperationId};
@@ -43,6 +44,14 @@ pub(crate) fn event_time(time: i64) -> String {
         END => "end of input".to_string(),
         _ if DATES.contains(&time) => timestamp_text(time),
         _ => time.to_string(),
+    }
+}
+
+/// Formats the number of a generation: `3`, or after an upgrade `1 of deployment 2`.
+pub(crate) fn generation(id: Generation) -> String {
+    match deployment_of(id) {
+        0 => id.0.to_string(),
+        index => format!("{} of deployment {}", id.0 + 1 - first_generation(index).0, index + 1),
     }
 }
 
@@ -148,11 +157,14 @@ impl<'a> Names<'a> {
         let (mut facts, mut kinds) = (Vec::new(), observation.kind().facts.iter());
         observation.facts(&mut |name, fact| {
             let fact = match (kinds.next().map_or("", |kind| kind.form), fact) {
-                ("generation", Fact::Id(0, _)) => Fact::Id(0, "no generation".to_string()),
+                (_, Fact::Generation(Generation(0))) => Fact::Id(0, "no generation".to_string()),
+                (_, Fact::Generation(id)) => {
+                    Fact::Id(id.0.into(), format!("generation {}", generation(id)))
+                }
                 ("checkpoint", Fact::Id(n, _)) if name == "version" => {
                     Fact::Id(n, format!("version {n}"))
                 }
-                (form @ ("generation" | "checkpoint" | "transaction"), Fact::Id(n, _)) => {
+                (form @ ("checkpoint" | "transaction"), Fact::Id(n, _)) => {
                     Fact::Id(n, format!("{form} {n}"))
                 }
                 ("group", Fact::Id(n, _)) => Fact::Id(n, format!("key group {n}")),
@@ -208,6 +220,7 @@ impl<'a> Names<'a> {
         };
         match (spec, fact) {
             ("", _) => self.format_for_people(fact),
+            (_, Fact::Generation(id)) if spec.contains('#') => spec.replace('#', &generation(*id)),
             ("number", _) => number.to_string(),
             ("root", Fact::Tuple(root, _) | Fact::Record(root)) => self.topology.record_name(*root),
             _ if spec.contains('@') => self
@@ -245,6 +258,7 @@ impl<'a> Names<'a> {
             Fact::Word(_, text) => text.to_string(),
             Fact::Text(text) | Fact::Id(_, text) => printable(text),
             Fact::Number(n) | Fact::Hex(n) => n.to_string(),
+            Fact::Generation(id) => id.to_string(),
             Fact::Duration(time) => span(*time),
             Fact::EventTime(time) => event_time(*time),
             Fact::Task(task) => self.task_id(*task),

@@ -93,7 +93,7 @@ fn explain_query(folder: &Folder, query: &str, arguments: &str) -> ProgramOutput
 fn records_and_keys_are_followed_in_a_run_that_holds() {
     let folder = Folder::new("followed");
     let answers = ["--record shop.orders:0:0", "--record p0@2", "--key Bern"].map(|question| {
-        let output = explain_query(&folder, PER_MINUTE, question);
+        let output = explain_query(&folder, PER_MINUTE, &format!("{question} --allow late-rows"));
         assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
         output.out
     });
@@ -240,7 +240,7 @@ fn the_old_job_of_an_upgrade_is_shown_if_the_new_one_does_not_start() {
     assert!(broken.code == Some(1) && broken.out.contains("Causal chain"), "{broken:?}");
     assert!(broken.err.contains("before the upgrade"), "{broken:?}");
     let refused = folder.run(&["query-state", "job.toml", "SELECT total FROM publish", "--json"]);
-    assert!(refused.code == Some(2) && refused.out.contains("total"), "{refused:?}");
+    assert!(refused.code == Some(1) && refused.out.contains("total"), "{refused:?}");
 }
 
 #[test]
@@ -309,8 +309,8 @@ fn only_earlier_operations_are_shown_beside_a_causal_chain() {
 const TWO_SINKS: &str = "
     CREATE TABLE o (id INT, k INT, v INT) WITH ('connector'='kafka', 'format'='json');
     CREATE TABLE t (k INT, n BIGINT, s INT, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector'='jdbc');
-    CREATE TABLE f (id INT, v INT)
-    WITH ('connector'='kafka', 'format'='json', 'sink.delivery-guarantee'='exactly-once');
+    CREATE TABLE f (id INT, v INT) WITH ('connector'='kafka', 'format'='json',
+    'sink.delivery-guarantee'='exactly-once', 'sink.transactional-id-prefix'='f');
     CREATE VIEW known AS SELECT * FROM o WHERE k IS NOT NULL;
     CREATE VIEW g AS SELECT * FROM known;
     INSERT INTO t SELECT k, COUNT(*), SUM(v) FROM g GROUP BY k;

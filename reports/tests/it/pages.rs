@@ -30,7 +30,8 @@ fn a_failure() {
     let output = Folder::new("a_failure").run(&arguments);
     assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
     assert_plain_layout(&output.out);
-    let paragraph = &output.out[output.out.find("Broken: ").unwrap()..];
+    let paragraph =
+        &output.out[output.out.find("Broken: ").unwrap()..output.out.find("\nFaults").unwrap()];
     insta::assert_snapshot!(paragraph);
 }
 
@@ -102,7 +103,9 @@ fn what_is_gone_for_good() {
             ];
             let output =
                 folder.run(&[&run[..], &["--set", "input.words.count=5000", "-v"]].concat());
-            assert_eq!((output.code, output.err.as_str()), (Some(2), ""), "{}", output.out);
+            // The job that has lost outputs still finishes, so it is judged.
+            let code = if name == "receiver" { 1 } else { 2 };
+            assert_eq!((output.code, output.err.as_str()), (Some(code), ""), "{}", output.out);
             assert_plain_layout(&output.out);
             output.out[..output
                 .out

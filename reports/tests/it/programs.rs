@@ -23,15 +23,16 @@ pub(crate) fn has_python(modules: &str) -> bool {
     is_there
 }
 
-const RELIABLE: [&str; 2] =
+pub(crate) const RELIABLE: [&str; 2] =
     ["n > 300 or emit(n % 3, n, id=n)", "emit(number % 3, number, id=number)"];
 const PASS: &str = "emit(*values); ack()";
-const COUNT: &str = "k = values[0]; memory[k] = memory.get(k, 0) + 1; emit(k, memory[k]); ack()";
+pub(crate) const COUNT: &str =
+    "k = values[0]; memory[k] = memory.get(k, 0) + 1; emit(k, memory[k]); ack()";
 /// A crash of the worker that has only `work`.
-const CRASH: &str = r#"--set 'fault=[{at="8s",crash={who="worker-2"}}]'"#;
+pub(crate) const CRASH: &str = r#"--set 'fault=[{at="8s",crash={who="worker-2"}}]'"#;
 
 /// Writes `job.yaml` with the spout `numbers` and the bolt `work`.
-fn job(name: &str, [next, fail]: [&str; 2], bolt: &str) -> Option<Folder> {
+pub(crate) fn job(name: &str, [next, fail]: [&str; 2], bolt: &str) -> Option<Folder> {
     let folder = has_python("json").then(|| Folder::new(&format!("programs-{name}")))?;
     let child = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/multilang/child.py");
     std::fs::copy(child, folder.path("child.py")).unwrap();
@@ -158,13 +159,22 @@ fn a_child_that_misbehaves_is_named() {
         ("emit(1)", "one value for each"),
         ("emit(random.random(), 0); ack()", "runs do not repeat because of work"),
         ("n > 1 or threading.Timer(2, emit, [0, 0]).start(); ack()", "outside of its turn"),
-        ("emit(*values)", "neither acked nor failed"),
     ] {
         let Some(folder) = job("misbehaves", RELIABLE, bolt) else { return };
         let settings = "--set topology.storm.timeout=3s --set input.words.count=40 --set \
             'fault=[]'";
         assert_says(&folder.shell(&format!("stormglass run job.yaml {settings}")), 2, words);
     }
+}
+
+#[test]
+fn a_bolt_that_never_acks_breaks_progress() {
+    let Some(folder) = job("never-acks", RELIABLE, "emit(*values)") else { return };
+    let run = folder.shell(
+        "stormglass run job.yaml --set topology.storm.timeout=3s --set input.words.count=40 \
+        --set 'fault=[]'",
+    );
+    assert_says(&run, 1, "neither acked nor failed");
 }
 
 #[test]
@@ -206,10 +216,10 @@ fn a_scenario_puts_a_program_between_rust_components() {
         input = { rate = "20/s", words = { count = 300 } }
         fault = [{ at = "8s", crash = { who = "worker" } }]
         thresholds = ["recovery-time.max < 5min"]
+        allow-hazards = ["changed-rows"]
         [topology]
         name = "line-count"
         extends = true
-        storm.tolerate = ["repeated", "changed"]
         [topology.components.split]
         command = ["python3", "child.py", "emit(values[0].upper()); ack()"]
         fields = ["word"]
@@ -284,7 +294,9 @@ def gross(price, at): return price * at.day";
     let first: Value = folder.read("rows").lines().next().unwrap().parse().unwrap();
     assert_eq!(first["row"], json!({ "word": "a", "letters": 100, "total": 30.0 }));
     folder.write("udfs.py", &functions.replace("at.day", "at.week"));
-    assert_says(&folder.shell(run), 2, "udfs.py:8: AttributeError");
+    let failed = folder.shell(run);
+    assert_says(&failed, 2, "udfs.py:8");
+    assert_says(&failed, 2, "AttributeError");
     assert_says(&folder.shell("stormglass replay it.json"), 0, "reproduced: same digest");
 }
 
@@ -346,5 +358,21 @@ fn the_cause_of_lost_rows_is_tried() {
         let line = r#"stormglass run batching.yaml --seed 3 --set topics.meters.words.count=200 \
             --set cluster.workers=5 --set 'fault=[{at="5s",crash={who="worker-of:store"}}]'"#;
         assert_says(&folder.shell(line), 1, cause);
+    }
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn tuples_that_fail_for_good_are_lost() {
+    let bolt = "send('fail', id=id) if values[1] % 10 == 0 else (emit(*values), ack())";
+    for (name, next, place) in [
+        ("no-id", "n > 50 or emit(n % 3, n)", "work"),
+        ("no-replay", "n > 50 or emit(n % 3, n, id=n)", "numbers"),
+    ] {
+        let Some(folder) = job(&format!("failed-{name}"), [next, "None"], bolt) else { return };
+        let run = "stormglass run job.yaml --set fault=[]";
+        assert_says(&folder.shell(run), 1, &format!("5 tuples lost in {place}"));
+        let allowed = folder.shell(&format!("{run} --allow failed-tuples=10%"));
+        assert_says(&allowed, 0, "but 5 tuples lost");
     }
 }

@@ -104,7 +104,7 @@ fn a_case_with_a_changed_outcome_names_the_difference() {
 
     folder.write("verdict.case.json", &case.replace("\"legal-order\"", "\"progress\""));
     let output = folder.run(&["replay", "verdict.case.json"]);
-    assert_eq!(output.code, Some(2));
+    assert_eq!(output.code, Some(1));
     assert!(output.out.contains("has another verdict now"), "{}", output.out);
 }
 

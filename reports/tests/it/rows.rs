@@ -103,8 +103,8 @@ fn other_rows_than_the_expected_ones_break_a_run_and_stay_so_in_its_case() {
     assert_eq!(output.code, Some(1), "{}{}", output.out, output.err);
     for part in [
         "broken: expected-rows",
-        r#"missing     {"shop":"metz","revenue":10.75,"#,
-        r#"unexpected  {"shop":"metz","revenue":10.50,"#,
+        r#"expected (shop="metz", revenue=10.75,"#,
+        r#"actual   (shop="metz", revenue=10.50,"#,
     ] {
         assert!(output.out.contains(part), "{}", output.out);
     }
@@ -143,7 +143,7 @@ fn expected_rows_are_among_the_checks_and_allow_what_the_guarantee_allows() {
     assert!(!output.out.contains("of state, 0 outputs"), "{}", output.out);
     folder.write("expected.jsonl", rows);
     let output = run(&plain);
-    assert!(output.out.contains("unexpected  {\"price\":2.25}"), "{}", output.out);
+    assert!(output.out.contains("(price=2.25)"), "{}", output.out);
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
     assert_contains(&shrunk.out, &["shrunk: 5 faults to 1, 2,000 records to ", " runs\n"]);
     assert_contains(
         &shrunk.out,
-        &["Broken: legal-order", "\n  shrunk      5 faults to 1", "  flight-delays"],
+        &["Broken: legal-order", "\n  shrunk        5 faults to 1", "  flight-delays"],
     );
     let side_by_side = folder.run(&["shrink", "it.case.json", "--jobs", "3"]);
     assert_eq!(side_by_side, shrunk, "the number of jobs shows nowhere");
@@ -48,7 +48,7 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
     let replayed = folder.shell(&format!("{} -v", labelled(&shrunk.out, "replay")));
     assert_eq!((replayed.code, replayed.err.as_str()), (Some(1), ""));
     assert!(replayed.out.ends_with("reproduced: same digest, same verdict\n"), "{}", replayed.out);
-    assert_contains(&replayed.out, &["\n  shrunk      5 faults to 1"]);
+    assert_contains(&replayed.out, &["\n  shrunk        5 faults to 1"]);
 
     let pin = ["pin", "it.min.case.json", "--into", "kept", "--name", "one-too-far"];
     let pinned = folder.run(&pin);

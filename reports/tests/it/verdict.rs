@@ -4,6 +4,9 @@ use serde_json::{Value, json};
 
 use crate::program::Folder;
 
+mod fates;
+mod mistakes;
+mod progress;
 mod results;
 
 /// Creates a folder with a scenario `q.toml` that runs `sql` over `records`.
@@ -55,6 +58,7 @@ fn late_rows_of_a_query_are_in_reports_and_sweeps() {
     let folder = Folder::new("late_rows");
     let scenario = r#"
         name = "late"
+        allow-hazards = ["late-rows"]
         input = { rate = "1/s", partitions = 1, csv = { file = "late.csv" } }
         topology.name = "counts"
         topology.sql = """

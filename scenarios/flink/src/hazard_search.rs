@@ -29,7 +29,7 @@ pub use self::replay::StepEffects;
 pub use self::state::{OperatorSize, STATE_SAMPLE, state_sizes};
 use self::subject::{Comparison, Subject, Void};
 pub use self::trial::{CheckBasis, CheckTrial};
-pub use self::verdict::{CheckVerdict, CheckWarning, judge, search_gap, stale_allowances};
+pub use self::verdict::{CheckWarning, SearchGap, check_warnings, search_gap, stale_allowances};
 
 mod case;
 mod commits;

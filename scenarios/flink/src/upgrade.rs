@@ -26,7 +26,7 @@ pub use self::input::{GivenRecords, UpgradeInput};
 pub use self::on_flink::HostedUpgrade;
 pub use self::restore::UpgradeOptions;
 use self::restore::restore;
-pub use self::verdict::{ChangeSample, SinkDifference, StartVerdict, UpgradeAllowance};
+pub use self::verdict::{ChangeSample, SinkDifference, StartFinding, UpgradeAllowance};
 use self::version::{JobVersion, RunningJob, SinkMeaning};
 
 mod definitions;

@@ -11,18 +11,19 @@
 //! * [`json`]: settings as JSON.
 //! * [`secrets`]: takes passwords and tokens out of settings.
 //! * [`scenario`]: the contents of a scenario.
+//! * [`allowance`]: the rules that lose data, and their limits.
 //! * [`yaml`]: YAML as a tree.
 //! * [`storm_topology`]: the topology of a job of programs, also from Storm's Flux files.
 //! * [`vertices`]: the topology of a job without code.
 //! * `jar`: the topology of a Java job of Flink, and the keys that it implies.
 //! * [`plan`]: the faults of one run.
-//! * `unsimulated`: the inputs that bear on the result, and have no effect here.
 //! * `validation`: parses and validates a scenario.
 //! * [`schema`]: the JSON schema, for editors.
 //! * [`declaration`]: all keys, and how generated jobs draw them.
 //! * [`budget`]: the faults that a job must survive.
 //! * `examples`: the shipped scenarios, for tests.
 
+pub mod allowance;
 pub mod budget;
 pub mod declaration;
 #[cfg(test)]
@@ -36,7 +37,6 @@ pub mod schema;
 pub mod secrets;
 pub mod storm_topology;
 pub mod units;
-mod unsimulated;
 mod validation;
 pub mod vertices;
 pub mod yaml;

@@ -11,7 +11,7 @@ use stormglass_sim::units::Text;
 
 use crate::json;
 use crate::problem::Diagnostic;
-use crate::scenario::{Action, Operation, PlannedEventTrigger, Target};
+use crate::scenario::{Action, Operation, PlannedEventTrigger, Scenario, Target};
 use crate::units::Drawn;
 
 /// Version of the plan format that this program reads and writes.
@@ -154,6 +154,17 @@ impl Plan {
         let (operations, rare_events, faults, forks) = Default::default();
         let (version, scenario) = (VERSION, scenario.to_string());
         Plan { version, scenario, seed, operations, rare_events, faults, forks }
+    }
+
+    /// Returns the number of faults that never heal.
+    pub fn permanent_faults(&self) -> u64 {
+        self.faults.iter().filter(|fault| fault.action.is_permanent()).count() as u64
+    }
+
+    /// Returns the time that the job has to finish. It may meet each lasting fault only in the
+    /// recovery from another.
+    pub fn drain_timeout(&self, scenario: &Scenario) -> Span {
+        scenario.drain_timeout() * (1 + self.permanent_faults())
     }
 
     /// Returns a copy without the times and targets that a run resolved, so that each fault fires

@@ -92,8 +92,8 @@ pub use control::{ClockSettings, DetectorKind};
 pub(crate) use document::parse_shipped;
 pub use document::{FileReader, ScenarioBase, SourceText};
 pub use fault::action::{
-    Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Harm, PowerDomain, Scope, Shape,
-    Shutdown, Ways, allocating_role,
+    Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, FOREVER, Harm, PowerDomain,
+    Scope, Shape, Shutdown, Ways, allocating_role,
 };
 pub use fault::chaos::{ChaosSpec, Generator};
 pub use fault::event::{EventKind, EventSubject};
@@ -108,7 +108,9 @@ pub use fault::{FaultSpec, TriggerSpec};
 pub use input::pace::{BusyTime, Pace, PaceSource, RecordedPace};
 pub use input::topic::TopicPlace;
 pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
-pub use operation::{HandOver, JobIdentity, Operation, OperationSpec, StartFrom, StopMode};
+pub use operation::{
+    HandOver, JobIdentity, Operation, OperationSpec, StartFrom, StopMode, TwinInput,
+};
 pub use overrides::{Alternative, Override};
 pub use recovery::RecoveryMechanism;
 pub use script::{
@@ -123,8 +125,7 @@ pub use submission::SubmissionSpec;
 pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
 pub use topology::ScriptEngine;
 pub use topology::component::{
-    ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, RowDamage, StormGrouping,
-    StormSettings,
+    ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, StormGrouping, StormSettings,
 };
 pub(crate) use topology::jar::first_topic;
 pub use topology::jar::{JarBackend, JarSettings, is_jar};
@@ -220,12 +221,17 @@ pub struct Scenario {
     #[setting(default)]
     pub expected_rows: BTreeMap<String, String>,
     /// Hazards of the script that are accepted, such as "ttl" or "ttl:SINK". Others fail the run if
-    /// they change a result. Also accepts an input that is not simulated, and "unaudited:SINK".
+    /// they change a result. Also accepts an input that is not simulated, "unaudited:SINK", and a
+    /// rule that loses, alters or repeats data, such as "late-rows" or "parse-errors:orders=1%".
     #[setting(default)]
     pub allow_hazards: Vec<String>,
     /// The keys for which built-in operators are audited.
     #[setting(default, not_drawn = "all keys of a short input are audited anyway")]
     pub audit: AuditScope,
+    /// Compares a stopped job, skipped time, sampled checks and branches with the plainer runs that
+    /// they must equal. This takes longer, and does not change the run.
+    #[setting(default = false)]
+    pub twins: bool,
     /// Texts of scripts by file name, in place of the files. Saved cases hold their script here.
     #[setting(default)]
     pub scripts: BTreeMap<String, String>,

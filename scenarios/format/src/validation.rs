@@ -18,6 +18,7 @@ use stormglass_sim::settings::{TreeNode, suggest};
 use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
+use crate::allowance::{Allowance, FateRule};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::Role;
 use crate::scenario::{
@@ -45,6 +46,7 @@ mod table;
 mod target;
 mod topology;
 mod trigger;
+mod unsimulated;
 pub(crate) mod unused_keys;
 mod vertices;
 mod wire;
@@ -269,13 +271,23 @@ fn check_scale(scenario: &Scenario) -> Result<(), InvalidValue> {
 fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
     let has_sql = scenario.origin.script().is_some() || scenario.topology.sql.is_some();
     let has_upgrade = scenario.operations.iter().any(|spec| spec.operation.is_upgrade());
-    let defects = DefectKind::all().map(|kind| kind.name).chain([DefectKind::ANY]);
+    let defects =
+        DefectKind::all().map(|kind| kind.name).chain([DefectKind::ANY, Scenario::FLINK_REFUSAL]);
     let hazards = HazardKind::ALL.iter().map(|kind| kind.name());
     let known = Vec::from_iter(hazards.clone().chain(defects));
     for (number, name) in (1..).zip(&scenario.allow_hazards) {
+        if let Some(allowance) = Allowance::parse(name) {
+            if allowance.maximum(0).is_none() {
+                let message = format!("the limit of `{name}` is neither a count nor a share");
+                return invalid(format!("allow-hazards.{number}"), message, "write =3 or =0.5%");
+            }
+            continue;
+        }
         let is_hazard = known.contains(&name.as_str())
             || HazardKind::of_id(name).is_some_and(|kind| kind != HazardKind::NoCheckpoints);
-        if is_hazard && !has_sql && name != HazardKind::NoCheckpoints.name() {
+        let is_of_jar =
+            scenario.has_jar() && HazardKind::of_id(name) == Some(HazardKind::StuckWatermark);
+        if is_hazard && !has_sql && !is_of_jar && name != HazardKind::NoCheckpoints.name() {
             let help = "name a .sql file, or remove it";
             return invalid("allow-hazards", "`allow-hazards` needs a script", help);
         }
@@ -288,6 +300,8 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
         }
         let inputs = scenario.unsimulated_with(RowOrigin::Given);
         let mut names = Vec::from_iter(hazards.clone());
+        let rules = FateRule::ALL.iter().map(|rule| rule.name());
+        names.extend(rules.filter(|rule| !known.contains(rule)));
         names.extend(has_upgrade.then_some(Operation::UPGRADE_HAZARD));
         names.extend(inputs.iter().map(|input| input.name.as_str()));
         if let Some(parsed) = scenario.origin.script() {

@@ -14,7 +14,7 @@ use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
-use crate::scenario::{Exchange, InputSettings, Operation, Scenario, Vertex};
+use crate::scenario::{Exchange, InputSettings, Operation, Scenario, StateBackend, Vertex};
 
 mod component;
 
@@ -42,6 +42,8 @@ pub struct VertexFlow {
     /// Share of the time for which the busiest task computes or waits for calls, if it has a core
     /// of its own. Above 1, the job falls behind. See also [`Scenario::core_load`].
     pub load: f64,
+    /// Bytes of state that all tasks change per second.
+    pub changes: f64,
     /// Real records per second of the busiest task.
     peak_rate: f64,
     /// Simulated records per second of all tasks.
@@ -52,6 +54,11 @@ impl VertexFlow {
     /// Returns the records of the busiest task, as a multiple of the mean.
     pub fn skew(&self) -> f64 {
         if self.rate > 0.0 { self.peak_rate * f64::from(self.tasks) / self.rate } else { 1.0 }
+    }
+
+    /// Returns the bytes of state that one simulated record changes.
+    pub fn changed_bytes(&self) -> u64 {
+        (self.changes / self.simulated_rate) as u64
     }
 
     /// Returns the number of real records that one simulated record stands for.
@@ -101,10 +108,22 @@ impl Scenario {
                 Exchange::Broadcast | Exchange::Global => sent,
             };
         }
+        let stated = vertex.changes.filter(|_| self.writes_changes());
+        flow.changes = stated.map_or(flow.rate * CHANGED_BYTES, |changes| changes.0 as f64);
         let cpu = self.vertex_cpu(name);
         let busy = vertex.scaled_calls(1.0).map_or(cpu, |calls| calls.busy_time(cpu));
         let parts = if vertex.state.0 > 0 { self.state_parts(name, tasks) } else { tasks };
         VertexFlow { load: flow.peak_rate * busy.as_secs_f64(), parts, ..flow }
+    }
+
+    /// Whether the `changes` of vertices count. `import flink` writes them beside
+    /// `incremental = false`, which `advise` can switch.
+    pub(crate) fn writes_changes(&self) -> bool {
+        let Scenario { state, origin, recovery, .. } = self;
+        state.incremental
+            || recovery.uses_changelogs()
+            || !matches!(state.backend, StateBackend::Memory | StateBackend::File)
+            || origin.has_flink_profile() && origin.has_key("state.incremental")
     }
 
     /// Returns the least common multiple of a vertex's tasks in all deployments, or the number of
@@ -202,8 +221,7 @@ fn state_shape(scenario: &Scenario, vertex: &Vertex, flow: &VertexFlow) -> State
     let has = |exchange| vertex.inputs.values().any(|input| *input == exchange);
     let allows_keys = |input: &Exchange| matches!(input, Exchange::Hash | Exchange::Broadcast);
     let is_keyed = has(Exchange::Hash) && vertex.inputs.values().all(allows_keys);
-    let changes = vertex.changes.map_or(flow.rate * CHANGED_BYTES, |changes| changes.0 as f64);
-    let changed = if is_keyed { vertex.state.0.min((changes * interval) as u64) } else { 0 };
+    let changed = if is_keyed { vertex.state.0.min((flow.changes * interval) as u64) } else { 0 };
     let hot_keys = flow.simulated_rate * interval / (RECORDS_PER_HOT_KEY * parts) as f64;
     let hot_keys = (hot_keys as usize).clamp(1, MAX_HOT_KEYS);
     let parts_per_task = parts.div_ceil(tasks);

@@ -14,7 +14,7 @@ use stormglass_api::topology::Topology;
 use stormglass_format::plan::{Plan, PlannedFault, PlannedOperation, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
-    FaultSpec, OperationSpec, Scenario, SubmissionSpec, Time, TriggerSpec,
+    FaultSpec, Generator, OperationSpec, Scenario, SubmissionSpec, Time, TriggerSpec,
 };
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
@@ -65,7 +65,10 @@ pub fn plan(
     // The single operator issues its requests sequentially.
     plan.operations.sort_by_key(|operation| operation.at);
     plan.rare_events = rare_events(seed, scenario.rare_events);
-    for spec in &scenario.chaos {
+    // The healthy core depends on all other faults.
+    let mut generators = Vec::from_iter(&scenario.chaos);
+    generators.sort_by_key(|spec| matches!(spec.generator, Generator::Lasting { .. }));
+    for spec in generators {
         // The key omits the parameters, so removing one kind of fault leaves the others unchanged.
         let rng = KeyedRng { seed, key: keys.key(format!("chaos {}", spec.generator.name())) };
         chaos::add(scenario, topology, spec, &rng, duration, &mut plan);

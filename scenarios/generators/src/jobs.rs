@@ -91,6 +91,7 @@ impl GeneratedJob {
                 fails_on_replays: false,
             };
             draft.set("name", "'general'");
+            draft.set("twins", true);
             let runs = [("any faults", 5), ("faults of services only", 2), ("long and calm", 1)];
             draft.weighted("run", &runs.map(|(name, weight)| (name, weight, ())));
             type Kind = fn(&mut Draft<'_>);
@@ -111,7 +112,10 @@ impl GeneratedJob {
                 check_drawn_plan(&draft).map_err(|cause| planner_defect(seed, &cause))?;
             }
             match cluster::draw(&mut draft).and_then(|()| draft.allow_errors_of_replays()) {
-                Ok(()) => return Ok(draft.job),
+                Ok(()) => {
+                    shipped::allow_drawn_losses(&mut draft);
+                    return Ok(draft.job);
+                }
                 Err(problem) => (refused, last_refusal) = (draft.job.refused, Some(problem)),
             }
         }

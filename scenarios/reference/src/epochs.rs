@@ -101,6 +101,8 @@ pub struct Oracle {
     pub is_disabled: bool,
     /// Whether the job has started from the state of a different or drained job.
     pub is_upgraded: bool,
+    /// Whether the job has stopped early, and is compared with a twin that has no later records.
+    pub is_cut_at_stop: bool,
     /// Whether a task may save single rows instead of its key groups.
     pub saves_rows: bool,
     scratch: epoch::Scratch,
@@ -143,6 +145,7 @@ impl Oracle {
             by_partition: None,
             is_disabled: false,
             is_upgraded: false,
+            is_cut_at_stop: false,
             saves_rows: false,
             scratch: epoch::Scratch::default(),
             dataflow,
@@ -261,7 +264,7 @@ impl Oracle {
 
     /// Returns the lowest watermark of the bolts before a sink, when the whole log is covered.
     pub fn watermark_before(&self, sink: &Component) -> i64 {
-        if !self.log.is_unbounded && !self.has_removed_input() {
+        if !self.log.is_unbounded && !self.has_removed_input() && !self.is_cut_at_stop {
             return END;
         }
         let mut lowest = END;
@@ -278,7 +281,7 @@ impl Oracle {
     pub fn ordered_run(&self) -> OrderedRun<'_> {
         let topology = &self.dataflow.topology;
         let waiting = topology.sinks().filter(|sink| self.watermark_before(sink) < END);
-        let unread = |it: &Component| &self.unread_records(it) | &self.records_before_start(it);
+        let unread = |it: &Component| &self.unread_records(it) | &self.records_outside_life(it);
         OrderedRun {
             reversed: self.reversed.as_deref(),
             by_partition: self.by_partition.as_deref(),

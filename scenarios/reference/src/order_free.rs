@@ -77,8 +77,8 @@ pub fn compare(
                 *why = why.take().or_else(|| dependence_on_timing(state.table.as_ref()?));
             }
             for sink in &waiting_sinks {
-                let why = if log.is_unbounded { Skipped::Endless } else { Skipped::InputRemoved };
-                pass.incomparable[usize::from(sink.0)] = Some(why);
+                let at = usize::from(sink.0);
+                pass.results[at].drop_pending(&results[at], dataflow.topology.component(*sink));
             }
             pass
         };

@@ -157,6 +157,16 @@ impl SinkResults {
         self.rows.get(row)
     }
 
+    /// Drops the outputs that a run without a final watermark still owes. Those that it has emitted
+    /// must be among the rest. In an idempotent sink, a pending write can replace any value.
+    pub(crate) fn drop_pending(&mut self, of_run: &SinkResults, sink: &Component) {
+        self.outputs.retain(|key, own| {
+            let Some(&so_far) = of_run.outputs.get(key) else { return false };
+            *own = if sink.declared_idempotent { so_far } else { so_far.min(*own) };
+            true
+        });
+    }
+
     pub(crate) fn has_outputs_of(&self, other: &SinkResults) -> bool {
         self.outputs_checksum == other.outputs_checksum && self.outputs == other.outputs
     }

@@ -16,10 +16,9 @@ use stormglass_cluster::probes::Site;
 use stormglass_cluster::quiet::QuietSkip;
 use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_format::plan::{Plan, PlannedAction};
-use stormglass_format::scenario::{Harm, Operation, Role, Scenario};
+use stormglass_format::scenario::{Harm, Operation, Role, Scenario, TwinInput};
 use stormglass_inputs::records;
 use stormglass_reference::dataflow::Dataflow;
-use stormglass_sim::net::Retransmissions;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -63,6 +62,8 @@ pub(crate) struct RunDescription {
     pub(crate) retention: Option<Span>,
     /// Times of the operations that can reassign tasks: rebalance, join and leave.
     pub(crate) rebalance_times: Vec<Instant>,
+    /// Set if the scenario asks for twins, and this deployment has an operation.
+    pub(crate) twin_input: Option<TwinInput>,
 }
 
 impl RunDescription {
@@ -74,7 +75,9 @@ impl RunDescription {
         plan: &Plan,
     ) -> RunDescription {
         let rebalances = plan.operations.iter().filter(|spec| reassigns_tasks(&spec.operation));
+        let twin_inputs = plan.operations.iter().map(|spec| spec.operation.twin_input());
         RunDescription {
+            twin_input: twin_inputs.max().filter(|_| scenario.twins),
             dataflow: Arc::new(Dataflow::new(Arc::clone(topology))),
             log: log.clone(),
             uncompacted: None,
@@ -194,19 +197,15 @@ pub(crate) struct ClusterSnapshot<'a> {
     /// Time since which a majority of coordinators has been healthy, in every membership that any
     /// coordinator knows.
     pub(crate) quorum_since: Instant,
-    /// Time since which all coordinators have been up and free of faults.
-    pub(crate) coordinators_healthy_since: Instant,
-    pub(crate) stores_healthy_since: Instant,
     pub(crate) all_healthy_since: Instant,
-    pub(crate) retransmissions: Retransmissions,
+    /// Start of the calm time, in which the deadlines of tasks and repairs count: all faults have
+    /// healed, all processes are up, and the network neither loses packets nor is congested.
+    pub(crate) calm_since: Instant,
     /// Stores without writes in progress, with the bytes of memory that they hold.
     pub(crate) idle_stores: Vec<(NodeId, u64)>,
     /// Incomplete uploads to object stores.
     pub(crate) uploads: Vec<UploadStatus>,
     pub(crate) ackers: Vec<AckerStatus>,
-    pub(crate) executed: u64,
-    /// Number of tasks of the newest generation that wait for credit.
-    pub(crate) stalled_tasks: u64,
     /// Tasks of the newest generation that have input, room for their output, and an idle thread.
     pub(crate) runnable: Vec<RunnableTask>,
     /// Rows of each node of the distributed table.
@@ -282,31 +281,14 @@ pub(crate) struct RunnableTask {
     pub(crate) task: TaskId,
     pub(crate) node: NodeId,
     pub(crate) executed: u64,
-    /// Processes that refuse to supply the task's input until they know a generation.
-    pub(crate) suppliers: Vec<NodeId>,
-    /// Processes from which the task may await its input or the order to start.
-    pub(crate) awaited: Vec<NodeId>,
-    /// Time since which all processes that supply the task's input have been up and free of faults.
-    pub(crate) healthy_since: Instant,
+    /// Whether the task needs another process: for its input, or for the order to start.
+    pub(crate) needs_peer: bool,
 }
 
 impl ClusterSnapshot<'_> {
     /// Returns the time since which a process has been up and free of faults.
     pub(crate) fn healthy_since(&self, node: NodeId) -> Instant {
         self.last_disturbed.get(&node).copied().unwrap_or(Instant::ZERO)
-    }
-
-    /// Returns how long losses can have delayed consecutive `messages` between `these` and `those`.
-    /// A lossy network causes such waits without any fault. Slow: call it after a missed deadline.
-    pub(crate) fn retransmission_time(
-        &self,
-        these: &[NodeId],
-        those: &[NodeId],
-        since: Instant,
-        messages: u64,
-    ) -> Span {
-        let machines = |nodes: &[NodeId]| nodes.iter().map(|node| node.machine).collect::<Vec<_>>();
-        self.retransmissions.delay(&machines(these), &machines(those), since..self.now, messages)
     }
 }
 

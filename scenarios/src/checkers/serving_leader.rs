@@ -3,14 +3,12 @@
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
-use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::Witness;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ServingLeader {
     node: Option<NodeId>,
     term: Term,
-    since: Instant,
     /// Last entry of the leader, until it is applied.
     unapplied: Option<Index>,
     /// Whether a transfer of leadership may hold proposals back.
@@ -21,8 +19,7 @@ impl ServingLeader {
     pub(crate) fn on_observation(&mut self, event: &Witness) {
         match event.observation {
             Observation::Leads { term } if term >= self.term => {
-                let (node, since) = (Some(event.node), event.at);
-                *self = ServingLeader { node, term, since, ..Self::default() };
+                *self = ServingLeader { node: Some(event.node), term, ..Self::default() };
             }
             _ if !self.is(event.node) => {}
             Observation::Raft(RaftPoint::SteppedDown { .. } | RaftPoint::Recovered { .. }) => {
@@ -39,11 +36,6 @@ impl ServingLeader {
 
     pub(crate) fn is(&self, node: NodeId) -> bool {
         self.node == Some(node)
-    }
-
-    /// Returns the leader and the time at which it began to lead.
-    pub(crate) fn current(&self) -> Option<(NodeId, Instant)> {
-        self.node.map(|node| (node, self.since))
     }
 
     /// Returns the leader if all that it has decided has taken effect, however slow Raft is.

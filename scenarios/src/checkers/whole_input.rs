@@ -39,7 +39,9 @@ use sql::SqlCheck;
 pub(crate) struct WholeInputCheck {
     scenario: Arc<Scenario>,
     dataflow: Arc<Dataflow>,
-    input: InputLog,
+    log: InputLog,
+    /// The records before compaction, if results must not depend on it.
+    pub(crate) uncompacted: Option<InputLog>,
     pub(crate) exact: Option<ExactRecords>,
     /// Filled at the end of the run.
     pub(crate) results: Vec<ResultFacts>,
@@ -52,15 +54,11 @@ impl WholeInputCheck {
         WholeInputCheck {
             scenario: Arc::clone(&run.scenario),
             dataflow: Arc::clone(&run.dataflow),
-            input: run.uncompacted.as_ref().filter(|_| !is_timed).unwrap_or(&run.log).clone(),
+            log: run.log.clone(),
+            uncompacted: run.uncompacted.clone().filter(|_| !is_timed),
             exact: ExactRecords::new(run),
             results: Vec::new(),
         }
-    }
-
-    /// Takes the input as the spouts have read it, because offsets refer to that.
-    pub(crate) fn on_start_from_offsets(&mut self, log: &InputLog) {
-        self.input = log.clone();
     }
 
     /// Compares the table of each sink that has a reference, and records whether the check ran.
@@ -72,7 +70,9 @@ impl WholeInputCheck {
         end: &RunEnd<'_>,
         findings: &mut Findings,
     ) {
-        let WholeInputCheck { scenario, dataflow, input, exact, results } = self;
+        let WholeInputCheck { scenario, dataflow, log, uncompacted, exact, results } = self;
+        // The offsets of a stop refer to the compacted log.
+        let input = uncompacted.as_ref().filter(|_| !recovery.is_cut_at_stop()).unwrap_or(log);
         let exact = exact.as_ref();
         let run = FinishedRun { scenario, dataflow, input, exact, recovery, auditor, late, end };
         let topology = &*dataflow.topology;

@@ -20,7 +20,7 @@ use stormglass_sim::watch::Stamp;
 use super::progress::RETAINED_CHECKPOINTS;
 use crate::checkers::checker::RunDescription;
 use crate::checkers::delivery_guarantee::record_sets::RecordSet;
-use crate::outcome::account::{ComponentTime, TaskTime, TimeAccount, TimeUse};
+use crate::outcome::account::{TaskTime, TimeAccount, TimeUse};
 use crate::protocol_state::{CheckpointTracker, GenerationTracker};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,7 +68,9 @@ impl TaskAccount {
 pub(crate) struct Accountant {
     topology: Arc<Topology>,
     pub(super) mechanism: RecoveryMechanism,
-    pub(super) period: Between<Instant>,
+    period: Between<Instant>,
+    /// The account of the deployments before.
+    earlier: Option<TimeAccount>,
     tasks: Vec<TaskAccount>,
     /// The work of each task that a checkpoint includes.
     saved_work: SortedMap<CheckpointId, Vec<Span>>,
@@ -86,12 +88,21 @@ impl Accountant {
         Accountant {
             mechanism: run.scenario.recovery,
             period: if has_failure_rate { fault_phase } else { whole_run },
+            earlier: None,
             tasks: vec![TaskAccount::default(); topology.tasks().into()],
             saved_work: SortedMap::new(),
             read: vec![no_records.clone(); topology.components().len()],
             replayed: no_records,
             topology,
         }
+    }
+
+    /// Continues the account of the deployment before. The tasks are down since its end.
+    pub(super) fn succeed(&mut self, old: &Accountant, now: Instant) {
+        let earlier = old.facts(now);
+        self.period.min = self.period.min.max(earlier.until);
+        self.tasks.iter_mut().for_each(|task| task.state = TimeUse::Down);
+        self.earlier = Some(earlier).filter(|earlier| !earlier.length().is_zero());
     }
 
     fn advanced(&mut self, now: Instant, task: TaskId) -> &mut TaskAccount {
@@ -210,17 +221,24 @@ impl Accountant {
     }
 
     pub(crate) fn facts(&self, now: Instant) -> TimeAccount {
-        let mut components = Vec::new();
-        for component in self.topology.components() {
-            let (mut all, mut by_task) = (TaskTime::default(), Vec::new());
-            for mut account in component.tasks().map(|task| self.tasks[task.index()]) {
-                account.advance(now, self.period);
-                all.0.iter_mut().zip(account.booked.0).for_each(|(sum, time)| *sum += time);
-                by_task.push(account.booked);
-            }
-            components.push(ComponentTime { component: component.name.to_string(), all, by_task });
-        }
         let until = self.period.max.min(now);
-        TimeAccount { from: self.period.min.min(until), until, components }
+        let empty = TimeAccount { from: self.period.min.min(until), until, components: Vec::new() };
+        let TimeAccount { from, mut components, .. } = self.earlier.clone().unwrap_or(empty);
+        for component in self.topology.components() {
+            let known =
+                components.iter().position(|time| time.component == component.name.as_str());
+            let mut time = known.map(|index| components.remove(index)).unwrap_or_default();
+            time.component = component.name.to_string();
+            let tasks = time.by_task.len().max(component.parallelism.into());
+            time.by_task.resize(tasks, TaskTime::default());
+            for (task, sum) in component.tasks().zip(&mut time.by_task) {
+                let mut account = self.tasks[task.index()];
+                account.advance(now, self.period);
+                sum.include(&account.booked);
+                time.all.include(&account.booked);
+            }
+            components.push(time);
+        }
+        TimeAccount { from, until, components }
     }
 }

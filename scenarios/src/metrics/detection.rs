@@ -66,6 +66,11 @@ struct LinkCut {
 }
 
 impl DetectionMetrics {
+    /// Forgets the processes of a deployment that has ended.
+    pub(super) fn without_workers(self) -> Self {
+        DetectionMetrics { workers: SortedMap::new(), pauses: Vec::new(), ..self }
+    }
+
     pub(super) fn on_observation(&mut self, at: Stamp, observation: &Observation) {
         match *observation {
             Observation::WorkerStarted { node, .. } => {

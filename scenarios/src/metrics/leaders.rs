@@ -15,8 +15,7 @@ use crate::protocol_state::leadership::LeaderTracker;
 /// Metrics of the coordinators and of their clients.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaderMetrics {
-    elections: u64,
-    pub(super) terms: Vec<LeaderTerm>,
+    terms: Vec<LeaderTerm>,
     /// Newest term in which an entry was committed.
     commit_term: Option<Term>,
     /// Time at which the leader of `commit_term` was lost, if it was.
@@ -31,6 +30,12 @@ pub(crate) struct LeaderMetrics {
 }
 
 impl LeaderMetrics {
+    /// Keeps the totals for the coordinators of the next deployment.
+    pub(super) fn totals(self) -> Self {
+        let LeaderMetrics { terms, leaderless, operations, response_time, .. } = self;
+        LeaderMetrics { terms, leaderless, operations, response_time, ..Self::default() }
+    }
+
     pub(super) fn on_observation(
         &mut self,
         at: Stamp,
@@ -63,10 +68,9 @@ impl LeaderMetrics {
                 let (node, elected) = (at.node, at.time);
                 self.terms.push(LeaderTerm { node, term, elected, stepped_down: None });
                 // A leader that no fault has hit counts as lost when its successor is elected.
-                if self.elections > 0 {
+                if self.terms.len() > 1 {
                     self.leader_lost_at.get_or_insert(at.time);
                 }
-                self.elections += 1;
             }
             RaftPoint::SteppedDown { .. } | RaftPoint::Recovered { .. }
                 if leader.is_some_and(|(leader, _)| leader == at.node) =>
@@ -113,7 +117,7 @@ impl LeaderMetrics {
 
     pub(crate) fn facts(&self, leadership: &LeaderTracker) -> LeaderFacts {
         LeaderFacts {
-            elections: self.elections,
+            elections: self.terms.len() as u64,
             terms: self.terms.clone(),
             changes: leadership.changes,
             leaderless: self.leaderless.quantiles(),

@@ -2,8 +2,7 @@
 
 use stormglass_api::ids::TaskId;
 use stormglass_format::scenario::Scenario;
-use stormglass_sim::node::{MachineId, NodeId};
-use stormglass_sim::sorted::SortedSet;
+use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::protocol_state::GenerationTracker;
@@ -15,9 +14,6 @@ const MIN_PERCENT: u64 = 90;
 pub(crate) struct MovedState {
     /// Bytes per second that can reach a task.
     rate: u64,
-    has_local_copies: bool,
-    /// The machines that have had each task.
-    hosts: SortedSet<(TaskId, MachineId)>,
     /// By task: the earliest time at which it can work.
     pub(super) loaded_at: Vec<Instant>,
 }
@@ -28,8 +24,6 @@ impl MovedState {
         let limits = link.into_iter().chain(scenario.cluster.restore_bandwidth);
         MovedState {
             rate: limits.map(|limit| limit.0).fold(u64::MAX, u64::min).max(1),
-            has_local_copies: scenario.state.backend.is_local(),
-            hosts: SortedSet::new(),
             loaded_at: vec![Instant::ZERO; tasks.into()],
         }
     }
@@ -41,12 +35,10 @@ impl MovedState {
         bytes: u64,
         generations: &GenerationTracker,
     ) {
-        let may_be_local = self.has_local_copies && !self.hosts.insert((task, node.machine));
         if generations.worker(task) == Some(node)
             && let Some(newest) = generations.history.last()
         {
-            let moved = if may_be_local { 0 } else { bytes };
-            let time = Span::secs(1).scale(moved, self.rate).scale(MIN_PERCENT, 100);
+            let time = Span::secs(1).scale(bytes, self.rate).scale(MIN_PERCENT, 100);
             self.loaded_at[task.index()] = newest.granted + time;
         }
     }

@@ -61,17 +61,12 @@ impl Utilization {
     }
 
     pub(crate) fn is_saturated(&self) -> bool {
-        self.busiest(SATURATED_PERCENT, has_capacity).is_some()
+        self.busiest(SATURATED_PERCENT, |_| true).is_some()
     }
 
     /// Returns the most specific of the busy resources: a saturated task also keeps a core busy.
     pub(crate) fn bottleneck(&self) -> Option<Bottleneck> {
         self.busiest(SATURATED_PERCENT, |resource| matches!(resource, Bottleneck::Task(_)))
-            .or_else(|| self.busiest(BUSY_PERCENT, has_capacity))
             .or_else(|| self.busiest(BUSY_PERCENT, |_| true))
     }
-}
-
-fn has_capacity(resource: &Bottleneck) -> bool {
-    *resource != Bottleneck::StateTransfer
 }

@@ -8,6 +8,8 @@ use stormglass_sim::time::Instant;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Activity {
     /// Time of the last execution or output.
+    pub(crate) stepped_at: Instant,
+    /// Time of that, or of later work that keeps a run from skipping.
     pub(crate) worked_at: Instant,
     /// Time of the last commit of outputs.
     pub(crate) published_at: Option<Instant>,
@@ -40,6 +42,7 @@ impl Activity {
 
     #[inline]
     pub(super) fn on_executed(&mut self, now: Instant, task: TaskId) {
+        self.stepped_at = now;
         match &self.snapshots {
             Some(tasks) if self.idle_checkpoints == 0 && !tasks.contains(&task) => {
                 self.worked_at = now
@@ -60,9 +63,11 @@ impl Activity {
             }
             Observation::CheckpointAborted { .. } | Observation::Leads { .. } => self.on_work(now),
             Observation::Published { records: 1.., .. } => {
-                (self.worked_at, self.published_at) = (now, Some(now));
+                (self.stepped_at, self.worked_at, self.published_at) = (now, now, Some(now));
             }
-            Observation::Appended { .. } | Observation::Upserted { .. } => self.worked_at = now,
+            Observation::Appended { .. } | Observation::Upserted { .. } => {
+                (self.stepped_at, self.worked_at) = (now, now);
+            }
             Observation::Suspected { .. }
             | Observation::Granted { .. }
             | Observation::FailureCounted { .. }

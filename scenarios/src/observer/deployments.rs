@@ -60,6 +60,7 @@ impl RunObserver {
     pub(crate) fn succeed(&mut self, old: RunObserver, start: &Succession) {
         self.checkers.succeed(old.checkers, start);
         self.metrics.succeed(old.metrics, start.at);
+        self.protocols.leadership.changes = old.protocols.leadership.changes;
         if let Some((rows, earlier)) = self.rows.as_mut().zip(old.rows) {
             rows.succeed(*earlier);
         }

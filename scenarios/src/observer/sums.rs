@@ -3,10 +3,9 @@
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_api::value::Value;
 use stormglass_cluster::message::Data;
-use stormglass_format::budget::Name;
 use stormglass_verdict::finding::UserText;
 
-use crate::outcome::Why;
+use crate::outcome::{CodeFailure, Why};
 
 /// Validates the values sent to aggregating sinks.
 #[derive(Clone, Debug, Default)]
@@ -34,9 +33,12 @@ impl SumValidator {
             let value =
                 values.last().filter(|value| !matches!(value, Value::Int(_) | Value::Null))?;
             let stream = &topology.component_of(data.from).streams[usize::from(head.stream.0)];
-            let field = Name(stream.fields.0.last()?.to_string());
-            let value = UserText(value.to_string());
-            Some(Why::NotSummable { sink: sink.id, field, value, root: head.root })
+            let (field, record) = (stream.fields.0.last()?, topology.record_name(head.root));
+            let error = format!(
+                "it adds up the last field of each tuple, which must be an integer, but `{field}` \
+                 is {value} for {record}; emit an integer there, such as cents"
+            );
+            Some(CodeFailure::new(sink.id, UserText(error)).into())
         });
     }
 }

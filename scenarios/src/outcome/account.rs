@@ -34,6 +34,9 @@ impl TimeUse {
 pub struct TaskTime(pub [Span; 6]);
 
 impl TaskTime {
+    pub(crate) fn include(&mut self, other: &TaskTime) {
+        self.0.iter_mut().zip(other.0).for_each(|(sum, time)| *sum += time);
+    }
     pub fn total(&self) -> Span {
         self.0.iter().fold(Span::ZERO, |sum, time| sum + *time)
     }
@@ -60,7 +63,7 @@ impl Serialize for TaskTime {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ComponentTime {
     pub component: String,
     #[serde(flatten)]
@@ -68,7 +71,7 @@ pub struct ComponentTime {
     pub by_task: Vec<TaskTime>,
 }
 
-/// The time of the last deployment. If faults come at a rate, only that in the fault phase.
+/// The time of all deployments. If faults come at a rate, only that in the fault phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TimeAccount {
     #[serde(rename = "from_ns", serialize_with = "instant")]
@@ -109,6 +112,8 @@ pub enum Identity {
     HeldStateTakesMemory,
     /// No task works before its rows with a declared size can have been loaded.
     MovedStateTakesTime,
+    /// Each record is used, filtered, pending, or lost by a named rule.
+    RecordsAddUp,
 }
 
 pub(crate) fn share_ppm(part: Span, whole: Span) -> u64 {

@@ -12,11 +12,11 @@ use stormglass_format::scenario::{Scenario, StopMode};
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
-use super::{Cause, RunOutcome, Verdict, Why};
+use super::{RunOutcome, Unjudged, Why};
 
 impl RunOutcome {
     pub(crate) fn has_failed_for_good(&self) -> bool {
-        self.unjudged().is_some_and(|unjudged| matches!(unjudged.why, Why::JobFailed { .. }))
+        matches!(self.unjudged(), Some(Unjudged { why: Why::JobFailed { .. }, job: None, .. }))
     }
 
     pub(crate) fn judge_without_checkpoints(&mut self, scenario: &Scenario, topology: &Topology) {
@@ -32,8 +32,7 @@ impl RunOutcome {
         let has_failed = self.has_failed_for_good()
             && self.errors.is_empty()
             && scenario.has_default_restarts_of_flink();
-        let is_otherwise_right = self.verdict == Verdict::Holds
-            || self.unjudged().is_some_and(|unjudged| unjudged.cause == Cause::Vacuous);
+        let is_otherwise_right = self.holds_or_is_vacuous();
 
         let mut effects = Vec::new();
         if !hidden.is_empty() {
@@ -67,7 +66,7 @@ impl RunOutcome {
         }
         let (subject, finding) = (Subject::Cluster, Finding::NoCheckpoints { effects });
         let violation = Violation { subject, finding, at: self.ended, events: Vec::new() };
-        self.verdict = Verdict::Broken { violations: vec![violation] };
+        self.findings.violations.push(violation);
         if is_endless && scenario.operations.is_empty() {
             hidden.iter().for_each(|sink| self.withdraw_rows(sink));
         }

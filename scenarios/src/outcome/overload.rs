@@ -1,26 +1,21 @@
-//! The kinds of overload, and their effect on the verdict.
+//! The facts about an overloaded job.
 
-use stormglass_engine::state_backend::MAX_MEMORY_STATE_BYTES;
-use stormglass_format::budget::Name;
 use stormglass_verdict::bottleneck::Bottleneck;
-use stormglass_verdict::checks::Warning;
 
 use super::Why;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Overload {
-    /// The job advances more slowly than its input arrives.
-    FallsBehind(Shortfall),
-    /// The job works without progress.
-    Stuck(Bottleneck),
-    /// The job is stuck if it lacks one worker.
-    NeedsAllWorkers(Bottleneck),
-    /// The job is stuck in replays until the store's rate limit is lifted.
-    ReplaysThrottled,
-    /// The job is stuck in its backlog until checkpoints may take longer.
-    BacklogTooLarge,
-    /// The memory backend declines each checkpoint.
-    StateTooLarge,
+/// The symptoms of an overload, and its remedy.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Overload {
+    /// Set if the job is slower than its input, whatever its timeouts are.
+    pub shortfall: Option<Shortfall>,
+    /// Keys of the limits that the work has exceeded.
+    pub exceeded: Vec<String>,
+    /// Number of failovers after the last fault.
+    pub restarts: u64,
+    pub bottleneck: Option<Bottleneck>,
+    /// Settings, as `KEY=VALUE`, with which the same run has finished. Empty if none was found.
+    pub remedy: Vec<String>,
 }
 
 /// The rates of a job that falls behind, in thousandths of real records per second.
@@ -35,49 +30,9 @@ pub struct Shortfall {
 
 impl Shortfall {
     pub fn why(self) -> Why {
-        Why::Overloaded { most: self.most, arrive: self.arrive, bottleneck: self.bottleneck }
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum OverloadTrial {
-    Untried,
-    /// The run is itself part of a trial, and must not start another.
-    Off,
-    Refuted {
-        was_stuck: bool,
-    },
-    Proved(Overload),
-}
-
-impl OverloadTrial {
-    pub(crate) fn proved(self) -> Option<Overload> {
-        if let OverloadTrial::Proved(overload) = self { Some(overload) } else { None }
-    }
-}
-
-impl Overload {
-    pub(crate) fn shortfall(self) -> Option<Shortfall> {
-        if let Overload::FallsBehind(shortfall) = self { Some(shortfall) } else { None }
-    }
-
-    pub(crate) fn is_tolerable(self) -> bool {
-        matches!(self, Overload::FallsBehind(shortfall) if shortfall.is_tolerable)
-    }
-
-    pub(crate) fn why(self) -> Why {
-        match self {
-            Overload::FallsBehind(shortfall) => shortfall.why(),
-            Overload::Stuck(bottleneck) => Why::TimeoutsTooShort { bottleneck },
-            Overload::NeedsAllWorkers(bottleneck) => Why::NeedsAllWorkers { bottleneck },
-            Overload::ReplaysThrottled => Why::ReplaysThrottled,
-            Overload::BacklogTooLarge => Why::BacklogTooLarge,
-            Overload::StateTooLarge => Why::StateTooLarge { most: MAX_MEMORY_STATE_BYTES },
+        let (shortfall, bottleneck) = (Some(self), self.bottleneck);
+        Why::Overloaded {
+            what: Box::new(Overload { shortfall, bottleneck, ..Overload::default() }),
         }
-    }
-
-    pub(crate) fn warning(self, job: &str) -> Option<Warning> {
-        let Shortfall { most, arrive, .. } = self.shortfall()?;
-        Some(Warning::FallsBehind { job: Name(job.to_string()), most, arrive })
     }
 }

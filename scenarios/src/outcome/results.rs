@@ -1,7 +1,7 @@
 //! The result of comparing each SQL sink with the meaning of its query.
 
 use serde::{Serialize, Serializer};
-use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_reference_sql::meaning::{QueryLosses, RowCounts};
 pub use stormglass_reference_sql::run_oracle::deviations::{Deviation, DeviationCause};
 use stormglass_verdict::checks::Skipped;
 
@@ -18,6 +18,8 @@ pub struct ResultFacts {
     /// Empty if a reader of the sink sees what the query means.
     #[serde(rename = "differing_rows", serialize_with = "count_by_cause")]
     pub deviations: Vec<Deviation>,
+    #[serde(skip)]
+    pub(crate) losses: QueryLosses,
     /// The table, if its query has open cells and a time to live.
     #[serde(skip)]
     pub(crate) open_table: Option<RowCounts>,

@@ -5,10 +5,10 @@ use stormglass_cluster::probes::Probe;
 use stormglass_format::scenario::{Metric, MetricValue, Threshold};
 use stormglass_verdict::finding::{Finding, Subject, Violation};
 
-use super::{Quantiles, RunOutcome, Verdict};
+use super::{Quantiles, RunOutcome};
 
 impl RunOutcome {
-    /// Sets the verdict to `Broken` if the run misses thresholds, with one violation for each.
+    /// Adds a violation for each threshold that the run misses.
     pub(crate) fn check_thresholds(&mut self, thresholds: &[Threshold]) {
         let missed = thresholds.iter().filter_map(|&threshold| {
             let finding = match (threshold.metric, self.recovery_time.unknown()) {
@@ -24,9 +24,7 @@ impl RunOutcome {
             Some(Violation { subject, finding, at: self.ended, events: Vec::new() })
         });
         let violations: Vec<Violation> = missed.collect();
-        if !violations.is_empty() {
-            self.verdict = Verdict::Broken { violations };
-        }
+        self.findings.violations.extend(violations);
     }
 
     /// Whether the run misses a threshold on the failures that an overload can cause.

@@ -106,7 +106,7 @@ impl UpgradeFacts {
             caught_up_at: None,
             savepoint: None,
             is_from_savepoint: false,
-            verdict: old.verdict.summary(),
+            verdict: old.summary(),
             records: old.flow.records.saturating_sub(before(|facts| facts.records)),
             late: old.flow.late,
             restarts: old.restarts.len() as u64 - before(|facts| facts.restarts),

@@ -8,20 +8,21 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Scenario, Threshold};
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
-use stormglass_verdict::finding::{Invariant, Violation};
-use stormglass_verdict::pending::UnfinishedRun;
+use stormglass_verdict::checks::Warning;
+use stormglass_verdict::finding::Violation;
+use stormglass_verdict::pending::{Pending, UnfinishedRun};
 
 use super::cluster::{JobRole, SimulatedCluster};
 use super::inspect::{self, load, loss_proofs};
 use super::savepoint::hand_over;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
-use super::{baseline, hosted, programs, sink_rows, warnings};
+use super::twins::baseline;
+use super::{fates, hosted, programs, sink_rows, warnings};
 use crate::outcome::account::Identity;
-use crate::outcome::overload::Overload;
 use crate::outcome::results::ResultFacts;
 use crate::outcome::rows::RowRecording;
-use crate::outcome::{Cause, InputFacts, RunOutcome, Unjudged, Verdict, Why};
+use crate::outcome::{Cause, Findings, InputFacts, RunOutcome, Shortfall, Unjudged, Verdict, Why};
 
 /// Judges a run that has ended. `without_expiry` repeats it with no time to live, if it can.
 pub(super) fn final_checks(
@@ -35,35 +36,12 @@ pub(super) fn final_checks(
         let violations = run.cluster.world.watcher().checkers.violations().to_vec();
         return outcome(run, violations, None);
     }
-    run.try_overload();
-    let overload = run.overload.proved().filter(|overload| !overload.is_tolerable());
-    let TopologyRun { cluster, faults, services, progress, event_times, .. } = run;
-    if progress.complete_at.is_none() {
-        loss_proofs::prove_losses(cluster, faults);
-    }
-    let crash_loop = services.failing_services(cluster, faults);
-    let now = cluster.world.now();
-    let pending =
-        cluster.world.watcher().checkers.pending().filter(|_| progress.complete_at.is_none());
-    let held = pending.and_then(|pending| inspect::held_by_alignment(cluster, pending));
-    let lost_topic = pending.and_then(|_| loss_proofs::topic_loss_proofs(cluster, faults));
-    let observer = cluster.world.watcher_mut();
-    if cluster.setup.next_hand_over().is_some() && observer.checkers.killed_at().is_some() {
-        observer.checkers.defer_commits();
-    }
-    if let Some(why) = held {
-        observer.checkers.input_blocked = Some(why);
-    } else if let Some(pending) = pending.filter(|_| overload.is_none()) {
-        let after = progress.lull;
-        let obstacle = observer.metrics.obstacle(&cluster.setup.scenario, &run.load, now);
-        let standstill = UnfinishedRun { after, pending, crash_loop, obstacle };
-        match lost_topic {
-            Some(proofs) => observer.checkers.on_input_destroyed(standstill, proofs),
-            None => observer.checkers.on_standstill(standstill),
-        }
-    } else if pending.is_some() {
-        let lull = progress.lull.min(now.since(Instant::ZERO));
-        observer.checkers.recovery.on_cut_short(now - lull);
+    run.measure_shortfall();
+    check_progress(run);
+    let TopologyRun { cluster, faults, progress, event_times, .. } = run;
+    let checkers = &mut cluster.world.watcher_mut().checkers;
+    if cluster.setup.next_hand_over().is_some() && checkers.killed_at().is_some() {
+        checkers.defer_commits();
     }
     inspect::inspect_database(cluster, faults, progress.complete_at.is_some());
     warnings::sample_watermarks(event_times, cluster);
@@ -80,13 +58,63 @@ pub(super) fn final_checks(
     outcome(run, violations, None)
 }
 
-/// Builds the outcome. `exceeded` is the limit that ended the run.
+/// Judges a job that shares the world of the first one.
+pub(super) fn of_other_job(run: &mut TopologyRun) -> RunOutcome {
+    let mut outcome = final_checks(run, &Vec::new);
+    outcome.decide();
+    outcome
+}
+
+/// Collects the facts and findings of a run. `exceeded` is the limit that ended it.
 pub(super) fn outcome(
     run: &TopologyRun,
     violations: Vec<Violation>,
     exceeded: Option<Why>,
 ) -> RunOutcome {
-    let TopologyRun { cluster, faults, progress, event_times, .. } = run;
+    let TopologyRun { cluster, progress, event_times, .. } = run;
+    let (setup, scenario) = (&*cluster.setup, &*cluster.setup.scenario);
+    let mut outcome = facts(run);
+    discount_internal_records(setup, &mut outcome);
+    hand_over::merge(cluster, &mut outcome);
+    if setup.old_run().is_some_and(|old| !old.facts.has_started) {
+        return outcome;
+    }
+    outcome.findings.violations = violations;
+    add_doubts_of_checkers(cluster, exceeded, &mut outcome.findings);
+    check_load(run, &mut outcome);
+    check_rows(run, &mut outcome);
+    if outcome.is_vacuous() {
+        outcome.findings.doubt(Cause::Vacuous, Why::NeverDisturbed);
+    }
+    check_thresholds(setup, &mut outcome);
+    let warnings = warnings::of_run(cluster, progress, event_times, &outcome);
+    outcome.warnings.splice(..0, warnings);
+    outcome.warnings.extend(inspect::healthy_core::real_engine_warning(
+        cluster,
+        &run.faults,
+        progress.complete_at.is_some(),
+    ));
+    sink_rows::add_files(cluster, progress, &mut outcome);
+    if let Some(reason) = scenario.unsimulated_reason() {
+        outcome.findings.doubt(Cause::NotSimulated, Why::NotSimulated { reason: Name(reason) });
+    }
+    programs::judge(cluster, &mut outcome);
+    hosted::judge(cluster, &mut outcome);
+    inspect::assumptions::add(setup, progress.complete_at.is_some(), &mut outcome);
+    outcome.checks.cold_sort_by_key(|result| result.check);
+    hand_over::carry_caveats(setup, &mut outcome);
+    hand_over::report_damage(cluster, &mut outcome);
+    if setup.next_hand_over().is_none() || outcome.has_failed_for_good() {
+        outcome.judge_without_checkpoints(scenario, &setup.topology);
+    }
+    fates::judge(cluster, &mut outcome);
+    require_audit(scenario, &mut outcome);
+    outcome
+}
+
+/// Returns the measurements of a run, without findings.
+fn facts(run: &TopologyRun) -> RunOutcome {
+    let TopologyRun { cluster, faults, progress, .. } = run;
     let Setup { scenario, log, plan, bugs, .. } = &*cluster.setup;
     let observer = cluster.world.watcher();
     let (now, world) = (cluster.world.now(), &cluster.world);
@@ -103,13 +131,14 @@ pub(super) fn outcome(
         broken_identities.insert(Identity::DelaysLieInRecoveries, at.nanos());
     }
     let (late, late_records) = observer.checkers.late_records();
-    let mut outcome = RunOutcome {
+    RunOutcome {
         scenario: scenario.name.clone(),
         seed: plan.seed,
         coordinators: scenario.cluster.coordinators.min,
         drew: scenario.drew.clone(),
         bugs: bugs.iter().map(|bug| bug.name().to_string()).collect(),
         verdict: Verdict::Holds,
+        findings: Findings::default(),
         checks: observer.checkers.checks(),
         warnings: Vec::new(),
         digest: world.digest(),
@@ -129,7 +158,9 @@ pub(super) fn outcome(
             pace: scenario.pace.sources.iter().cloned().collect(),
             recorded: scenario.pace.recorded,
         },
+        fates: Default::default(),
         topic: cluster.setup.topic.clone(),
+        assumptions: Vec::new(),
         submitted: Vec::new(),
         upgrades: Vec::new(),
         old_topologies: Vec::new(),
@@ -139,7 +170,7 @@ pub(super) fn outcome(
         recovery_time,
         checkpoints: observer.metrics.checkpoint_facts(),
         flow: observer.metrics.flow_facts(world.events(), late_records),
-        shortfall: run.overload.proved().and_then(Overload::shortfall),
+        shortfall: run.shortfall,
         resources: load::resources(&run.load, cluster),
         quiet: run.quiet.facts,
         time: observer.metrics.account.facts(now),
@@ -173,68 +204,118 @@ pub(super) fn outcome(
         recording: observer.history(faults.intervals(cluster)),
         trace: (observer.trace.as_ref().zip(observer.checkers.expectations()))
             .map(|(recorder, expected)| Arc::new(recorder.finish(expected))),
-    };
-    discount_internal_records(&cluster.setup, &mut outcome);
-    hand_over::merge(cluster, &mut outcome);
-    if outcome.verdict != Verdict::Holds {
-        return outcome;
     }
-    let upstream = cluster.setup.topic.as_ref().filter(|topic| !topic.held);
-    if let Some(shortfall) = outcome.shortfall.filter(|shortfall| !shortfall.is_tolerable) {
+}
+
+fn add_doubts_of_checkers(
+    cluster: &SimulatedCluster,
+    exceeded: Option<Why>,
+    findings: &mut Findings,
+) {
+    let observer = cluster.world.watcher();
+    if let Some(why) = exceeded {
+        findings.doubt(Cause::LimitReached, why);
+    }
+    // A panic or a limit has also ended the rehearsal of the upstream job.
+    if let Some(topic) = cluster.setup.topic.as_ref().filter(|_| findings.is_empty()) {
+        findings.clone_from(&topic.findings);
+    }
+    findings.doubts.extend(observer.checkers.unjudged());
+    if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.error.clone()) {
+        findings.doubt(Cause::JobFailed, why);
+    }
+}
+
+/// Returns the work that the job still owes. One that has failed for good owes none.
+fn pending_work(run: &TopologyRun) -> Option<Pending> {
+    let checkers = &run.cluster.world.watcher().checkers;
+    if checkers.failure().is_some() && checkers.killed_at().is_none() {
+        None
+    } else if run.progress.has_finished(&run.cluster) {
+        let must_stop = run.cluster.setup.next_hand_over().is_some() && !run.is_hand_over_due();
+        must_stop.then_some(Pending::Stop)
+    } else {
+        checkers.pending()
+    }
+}
+
+/// Judges a job with pending work: it is overloaded, its data is gone, or it breaks `progress`.
+fn check_progress(run: &mut TopologyRun) {
+    let pending = pending_work(run);
+    if pending.is_some() && run.severe_shortfall().is_none() {
+        run.overload = run.overload_of_standstill();
+        run.shortfall = run.overload.as_ref().and_then(|overload| overload.shortfall);
+    }
+    if pending.is_some() || run.progress.complete_at.is_none() {
+        loss_proofs::prove_losses(&mut run.cluster, &run.faults);
+    }
+    // Outputs that are provably destroyed have their fate, and are no longer pending.
+    let Some(pending) = pending_work(run) else { return };
+    let TopologyRun { cluster, faults, services, progress, .. } = run;
+    let (now, after) = (cluster.world.now(), progress.lull);
+    if run.overload.is_some() || run.shortfall.is_some() {
+        let lull = after.min(now.since(Instant::ZERO));
+        return cluster.world.watcher_mut().checkers.recovery.on_cut_short(now - lull);
+    }
+    let crash_loop = services.failing_services(cluster, faults);
+    let symptom = cluster.world.watcher().metrics.obstacle(&cluster.setup.scenario, &run.load, now);
+    let obstacle = inspect::held_by_alignment(cluster, pending).or(symptom);
+    let standstill = UnfinishedRun { after, pending, crash_loop, obstacle };
+    let lost_topic = loss_proofs::topic_loss_proofs(cluster, faults);
+    let checkers = &mut cluster.world.watcher_mut().checkers;
+    match lost_topic {
+        Some(proofs) => checkers.on_input_destroyed(standstill, proofs),
+        None => checkers.on_standstill(standstill),
+    }
+}
+
+/// Reports an overload: as a doubt, or as a warning if the job has finished within its limits.
+fn check_load(run: &TopologyRun, outcome: &mut RunOutcome) {
+    let Setup { scenario, topology, .. } = &*run.cluster.setup;
+    if let Some(shortfall) = run.severe_shortfall() {
         // Sources read faster than the job works, until the channels are full.
         let rate = &mut outcome.flow.records_per_second_milli;
         *rate = (*rate).min(shortfall.most / scenario.effective_scale());
     }
-    let overload = run.overload.proved();
-    let severe_overload = overload.filter(|overload| {
-        !overload.is_tolerable() || outcome.exceeds_timeout_limits(&scenario.thresholds)
-    });
-    if !violations.is_empty() {
-        outcome.verdict = Verdict::Broken { violations };
-    } else if let Some(why) = exceeded {
-        outcome.verdict = Verdict::not_judged(Cause::LimitReached, why);
-    } else if let Some(topic) = upstream {
-        let [scenario, verdict] = [&topic.scenario, &topic.verdict].map(|name| Name(name.clone()));
-        let why = Why::UpstreamFailed { scenario, seed: plan.seed, verdict };
-        outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
-    } else if let Some(unjudged) = observer.checkers.unjudged() {
-        outcome.verdict = Verdict::CouldNotJudge(unjudged);
-    } else if let Some(overload) = severe_overload {
-        outcome.verdict = Verdict::not_judged(Cause::Overloaded, overload.why());
-    } else if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.error.clone()) {
-        outcome.verdict = Verdict::not_judged(Cause::JobFailed, why);
-    } else if let Some(violations) = sink_rows::check_expected_rows(cluster, progress, &mut outcome)
-    {
-        outcome.verdict = Verdict::Broken { violations };
-    } else if let Some(why) = sink_rows::lack_of_rows(cluster, &outcome) {
-        outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
-    } else if outcome.is_vacuous() {
-        outcome.verdict = Verdict::not_judged(Cause::Vacuous, Why::NeverDisturbed);
-    } else if cluster.setup.next_hand_over().is_none() {
-        outcome.check_thresholds(&scenario.thresholds);
+    let has_failures = outcome.exceeds_timeout_limits(&scenario.thresholds);
+    let overloaded = |overload| Why::Overloaded { what: Box::new(overload) };
+    let why = match run.shortfall {
+        _ if run.overload.is_some() => run.overload.clone().map(overloaded),
+        Some(Shortfall { most, arrive, is_tolerable: true, .. }) if !has_failures => {
+            let job = Name(topology.name().to_string());
+            return outcome.warnings.push(Warning::FallsBehind { job, most, arrive });
+        }
+        Some(shortfall) => Some(shortfall.why()),
+        None if has_failures && outcome.findings.violations.is_empty() => {
+            run.overload_of_failures().map(overloaded)
+        }
+        None => None,
+    };
+    if let Some(why) = why {
+        // An overload explains that a job gives up, or loses records.
+        outcome.findings.doubts.insert(0, Unjudged::new(Cause::Overloaded, why));
     }
-    if matches!(&outcome.verdict, Verdict::CouldNotJudge(why) if why.cause != Cause::Overloaded) {
-        let limits = scenario.thresholds.iter().copied().filter(Threshold::limits_failures);
+}
+
+/// Checks the rows of the sinks, unless an earlier finding would explain a difference.
+fn check_rows(run: &TopologyRun, outcome: &mut RunOutcome) {
+    if !outcome.findings.is_empty() {
+        return sink_rows::add_skipped_row_checks(&run.cluster, outcome);
+    }
+    let violations = sink_rows::check_expected_rows(&run.cluster, &run.progress, outcome);
+    outcome.findings.violations.extend(violations.unwrap_or_default());
+}
+
+/// Checks all thresholds of a run without findings, and the limits on failures of one with doubts.
+fn check_thresholds(setup: &Setup, outcome: &mut RunOutcome) {
+    let thresholds = &setup.scenario.thresholds;
+    if outcome.findings.is_empty() && setup.next_hand_over().is_none() {
+        outcome.check_thresholds(thresholds);
+    } else if outcome.unjudged().is_some_and(|doubt| doubt.cause != Cause::Overloaded) {
+        let limits = thresholds.iter().copied().filter(Threshold::limits_failures);
         outcome.check_thresholds(&Vec::from_iter(limits));
     }
-    sink_rows::add_skipped_row_checks(cluster, &mut outcome);
-    outcome.add_threshold_checks(&scenario.thresholds);
-    outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
-    sink_rows::add_files(cluster, progress, &mut outcome);
-    account_for_inputs(scenario, &mut outcome);
-    if let (Some(tolerable), None) = (overload, severe_overload) {
-        outcome.warnings.extend(tolerable.warning(cluster.setup.topology.name()));
-    }
-    programs::judge(cluster, &mut outcome);
-    hosted::judge(cluster, &mut outcome);
-    outcome.checks.cold_sort_by_key(|result| result.check);
-    hand_over::carry_caveats(&cluster.setup, &mut outcome);
-    hand_over::report_damage(cluster, &mut outcome);
-    if cluster.setup.next_hand_over().is_none() || outcome.has_failed_for_good() {
-        outcome.judge_without_checkpoints(scenario, &cluster.setup.topology);
-    }
-    require_audit(scenario, &mut outcome);
-    outcome
+    outcome.add_threshold_checks(thresholds);
 }
 
 /// Leaves the records that start literal rows out of the totals, unless the job has no other table.
@@ -250,33 +331,13 @@ fn discount_internal_records(setup: &Setup, outcome: &mut RunOutcome) {
     discount(&mut outcome.flow.read);
 }
 
-/// Withdraws "holds" if a result of built-in operators was not judged, unless the user allows it.
+/// Adds a doubt if a result of built-in operators was not judged, unless the user allows it.
 fn require_audit(scenario: &Scenario, outcome: &mut RunOutcome) {
     let mut unaudited = outcome.unaudited_sinks().into_iter();
     let refused = unaudited.find(|(sink, _)| !scenario.allows(&format!("unaudited:{sink}")));
-    if let Some((sink, reason)) = refused.filter(|_| outcome.verdict == Verdict::Holds) {
+    if let Some((sink, reason)) = refused.filter(|_| outcome.findings.is_empty()) {
         let why = Why::Unaudited { sink: Name(sink.into()), reason: Name(reason.name().into()) };
-        outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
-    }
-}
-
-/// Withdraws a verdict on the user's job if the simulated one lacks an input. A broken invariant of
-/// the engine stands, because it holds for any job.
-fn account_for_inputs(scenario: &Scenario, outcome: &mut RunOutcome) {
-    use Invariant::{ExpectedRows, Hazard};
-    let is_about_job = |violation: &Violation| {
-        matches!(violation.invariant(), ExpectedRows | Hazard | Invariant::Threshold)
-    };
-    let is_replaceable = |earlier: &Unjudged| {
-        earlier.cause == Cause::Vacuous
-            || scenario.checkpoint.are_off() && outcome.has_failed_for_good()
-    };
-    if outcome.violations().iter().all(is_about_job)
-        && outcome.unjudged().is_none_or(is_replaceable)
-        && let Some(reason) = scenario.unsimulated_reason()
-    {
-        let why = Why::NotSimulated { reason: Name(reason) };
-        outcome.verdict = Verdict::not_judged(Cause::NotSimulated, why);
+        outcome.findings.doubt(Cause::Undecided, why);
     }
 }
 

@@ -38,6 +38,8 @@ pub(super) struct FaultState {
     pub target_role: Option<ProtocolRole>,
     /// The links that a partition has cut.
     pub partition: Arc<[(MachineId, MachineId)]>,
+    /// The steps of a fault that never heals.
+    pub permanent: Vec<Fault>,
 }
 
 /// A later step of an injected fault, or its repair.
@@ -52,6 +54,7 @@ struct ScheduledStep {
 pub(super) struct FaultInjector {
     /// State of each fault, by plan index.
     pub states: Vec<FaultState>,
+    /// Time at which the last fault heals, or begins if it lasts.
     pub healed_at: Instant,
     /// Timed faults that are not injected yet: time and plan index, in chronological order.
     timed_faults: Vec<(Instant, usize)>,
@@ -96,6 +99,15 @@ impl FaultInjector {
         }
     }
 
+    /// Returns the injected steps that never heal.
+    pub(super) fn permanent(&self) -> impl Iterator<Item = &Fault> {
+        self.states.iter().flat_map(|state| &state.permanent)
+    }
+
+    pub(super) fn has_permanent(&self) -> bool {
+        self.permanent().next().is_some()
+    }
+
     /// Drops the timed faults that are planned for `from` or later.
     pub(super) fn cancel_from(&mut self, from: Instant) {
         self.timed_faults.retain(|(at, _)| *at < from);
@@ -122,9 +134,13 @@ impl FaultInjector {
 
     /// Postpones the healing time while armed faults still hit.
     pub(super) fn sample_armed(&mut self, cluster: &SimulatedCluster) {
-        let armed = self.states.iter().flat_map(|fault| &fault.armed);
+        // A lasting cut hits for ever, also in the name of a later cut of the same link.
+        let has_permanent = self.has_permanent();
+        let plan = cluster.setup.plan.faults.iter().zip(&self.states);
+        let counted = plan.filter(|(fault, _)| !has_permanent || fault.action.lasting().is_none());
+        let armed = counted.flat_map(|(_, state)| &state.armed);
         let hits = armed.map(|id| cluster.world.armed_hits(*id)).sum();
-        if hits > self.armed_hits {
+        if hits != self.armed_hits {
             (self.armed_hits, self.healed_at) = (hits, self.healed_at.max(cluster.world.now()));
         }
     }
@@ -156,7 +172,12 @@ impl FaultInjector {
             let console = ConsoleMessage { number: fault as u32, request };
             cluster.world.post(node, Message::Console(console));
         }
-        let steps = fault_steps::of_action(cluster, &action, node, context).unwrap_or_default();
+        let mut steps = fault_steps::of_action(cluster, &action, node, context).unwrap_or_default();
+        if action.is_permanent() {
+            steps.retain(|(_, step)| !is_repair(step));
+            let expanded = steps.iter().flat_map(|(_, step)| cluster.expand_domain(step));
+            self.states[fault].permanent = expanded.collect();
+        }
         if action.kind() == ActionKind::Partition
             && let [(_, Fault::Cut { links: Links::Pairs(pairs), .. })] = &steps[..]
         {
@@ -173,7 +194,7 @@ impl FaultInjector {
         let last = step_ends.max().unwrap_or(now);
         let action_end = now + action.lasting().copied().unwrap_or_default();
         let until = action_end.max(last);
-        self.healed_at = self.healed_at.max(until);
+        self.healed_at = self.healed_at.max(if action.is_permanent() { now } else { until });
         self.states[fault].target_until = Some((node, until));
         for (after, step) in steps {
             match after.is_zero() {
@@ -226,6 +247,22 @@ impl FaultInjector {
 
     fn inject_step(&mut self, cluster: &mut SimulatedCluster, plan_index: usize, step: &Fault) {
         let (now, repair) = (cluster.world.now(), is_repair(step));
+        let undone = match *step {
+            Fault::Start { node } => Some(Fault::Crash { node }),
+            Fault::StartMachine { machine } => Some(Fault::CrashMachine { machine }),
+            Fault::StartDomain { domain, stagger } if self.has_permanent() => {
+                for (turn, machine) in (0..).zip(cluster.world.machines_in(domain)) {
+                    let (at, fault) = (now + stagger * turn, Fault::StartMachine { machine });
+                    self.scheduled_steps.push(ScheduledStep { at, plan_index, fault });
+                }
+                return;
+            }
+            _ => None,
+        };
+        // The repair of one fault does not end another that lasts.
+        if undone.is_some_and(|crash| self.permanent().any(|fault| *fault == crash)) {
+            return;
+        }
         if !repair {
             cluster.report_fault(step);
         }
@@ -276,6 +313,9 @@ impl FaultInjector {
                 else {
                     return false;
                 };
+                if planned.action.is_permanent() && !planned.action.kind().kills() {
+                    return false;
+                }
                 let lasting = planned.action.lasting().copied().unwrap_or(Span::ZERO);
                 // The repairs of another job's fault are not among the scheduled steps.
                 let held_until = if target == node { resolved.at + lasting } else { until };
@@ -334,6 +374,8 @@ impl FaultInjector {
     pub(super) fn intervals(&self, cluster: &SimulatedCluster) -> Vec<FaultInterval> {
         let intervals = self.states.iter().enumerate().filter_map(|(index, state)| {
             let ((node, until), resolved) = (state.target_until?, state.resolved.as_ref()?);
+            let is_permanent = cluster.setup.plan.faults[index].action.is_permanent();
+            let until = if is_permanent { cluster.world.now() } else { until };
             let interval = FaultInterval { fault: index + 1, node, from: resolved.at, until };
             (index < cluster.own_faults || cluster.layout.contains(node)).then_some(interval)
         });

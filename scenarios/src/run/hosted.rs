@@ -3,41 +3,59 @@
 
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::cluster::ClusterHost;
-use stormglass_flink_host::diagnosis::{self, Diagnosis, Mistake};
+use stormglass_flink_host::diagnosis::{self, Diagnosis, LineDamage, Mistake, ReleasedRows};
+use stormglass_flink_host::graph::{JobGraph, JobSink, JobSinkKind};
+use stormglass_flink_host::job::LoadedJob;
+use stormglass_flink_rules::HazardKind;
 use stormglass_format::budget::Name;
+use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
 use super::cluster::SimulatedCluster;
 use super::savepoint::start_effects;
 use super::savepoint::state_match::hosted_state;
-use crate::outcome::{Cause, RunOutcome, UpgradeEffect, Verdict, Why};
+use crate::outcome::assumptions::Assumed;
+use crate::outcome::fates::SinkDamage;
+use crate::outcome::{Cause, RunOutcome, UpgradeEffect, Why};
 
-/// Adds the check `same-rows` to an outcome, and changes its verdict if that does not pass.
+/// Adds the check `same-rows` to an outcome, and a finding if that does not pass.
 pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     let Some(host) = &cluster.world.watcher().host else { return };
     update_states(cluster, host, outcome);
     let scenario = &cluster.setup.scenario;
     let has_meaning = scenario.is_hosted_script() && scenario.lack_of_meaning().is_none();
-    let result =
-        diagnose(host, has_meaning, outcome).and_then(|diagnosis| apply(diagnosis, outcome));
-    for condition in job_of(&cluster.setup.topology).iter().flat_map(|job| &job.graph.assumptions) {
-        outcome.warnings.push(Warning::SettingAssumed { condition: UserText(condition.clone()) });
+    let job = job_of(&cluster.setup.topology).expect("a host has a job");
+    add_assumptions(scenario, job, &mut outcome.assumptions);
+    let result = diagnose(host, has_meaning, outcome).and_then(|all| {
+        all.into_iter().for_each(|found| apply(found, scenario, &job.graph, outcome));
+        outcome.unjudged().map_or(Ok(()), |_| Err(Skipped::AlreadyDecided))
+    });
+    if !has_meaning {
+        outcome.checks.push(CheckFacts::new(CheckKind::SameRows, result));
     }
-    let is_silent = job_of(&cluster.setup.topology)
-        .is_some_and(|job| job.graph.checkpoint_interval_ms.is_none());
-    if is_silent && !scenario.is_hosted_script() && !scenario.decides_checkpoints() {
-        let condition = UserText("your cluster enables checkpoints".into());
-        outcome.warnings.push(Warning::SettingAssumed { condition });
-    }
-    if has_meaning {
+}
+
+fn add_assumptions(scenario: &Scenario, job: &LoadedJob, all: &mut Vec<Assumed>) {
+    let graph = &job.graph;
+    all.extend(graph.assumptions.iter().cloned().map(|condition| Assumed::Setting { condition }));
+    if scenario.is_hosted_script() {
         return;
     }
-    outcome.checks.push(CheckFacts::new(CheckKind::SameRows, result));
-    if outcome.verdict == Verdict::Holds && host.has_read_all() && !host.session.has_rows() {
-        let sink = cluster.setup.topology.sinks().next().map_or("", |sink| &sink.name);
-        let why = Why::NoRows { records: outcome.input.records, sink: Name(sink.into()) };
-        outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
+    if graph.checkpoint_interval_ms.is_none() && !scenario.decides_checkpoints() {
+        all.push(Assumed::Setting { condition: "your cluster enables checkpoints".into() });
+    }
+    for source in graph.chains.iter().filter_map(|chain| chain.source.as_ref()) {
+        all.extend(source.is_stand_in.then(|| Assumed::Source { source: source.name.clone() }));
+    }
+    for JobSink { name, kind, .. } in &graph.sinks {
+        let reason = (*kind == JobSinkKind::KafkaNoGuarantee).then_some(
+            "with DeliveryGuarantee.NONE it does not flush at a checkpoint, so a failure can lose \
+             rows; set AT_LEAST_ONCE",
+        );
+        if reason.is_some() || job.spec.replaced.contains(name) {
+            all.push(Assumed::Sink { sink: name.clone(), reason });
+        }
     }
 }
 
@@ -69,16 +87,15 @@ fn diagnose(
     host: &ClusterHost,
     has_meaning: bool,
     outcome: &RunOutcome,
-) -> Result<Diagnosis, Skipped> {
-    let fails = |why: &Why| matches!(why, Why::RecordFails { .. } | Why::BoltFails { .. });
+) -> Result<Vec<Diagnosis>, Skipped> {
     let in_graph = diagnosis::unstable_key(host).or_else(|| diagnosis::failing_transactions(host));
     if let Some(mistake) = in_graph.filter(|_| outcome.violations().is_empty()) {
-        Ok(Diagnosis::Mistake(mistake))
+        Ok(vec![Diagnosis::Mistake(mistake)])
     } else if host.session.has_changed_job() {
         Err(Skipped::Upgraded)
-    } else if outcome.unjudged().is_some_and(|unjudged| fails(&unjudged.why)) {
-        diagnosis::of_exception(host).map(Diagnosis::Mistake).ok_or(Skipped::AlreadyDecided)
-    } else if has_meaning || outcome.verdict != Verdict::Holds {
+    } else if outcome.code_failure().is_some() {
+        Ok(vec![Diagnosis::Mistake(diagnosis::of_exception(host).ok_or(Skipped::AlreadyDecided)?)])
+    } else if has_meaning || !outcome.findings.is_empty() {
         Err(Skipped::AlreadyDecided)
     } else if !host.has_read_all() {
         Err(Skipped::Unfinished)
@@ -87,33 +104,65 @@ fn diagnose(
     }
 }
 
-fn apply(diagnosis: Diagnosis, outcome: &mut RunOutcome) -> Result<(), Skipped> {
-    match diagnosis {
-        Diagnosis::Same(remarks) => {
-            outcome.warnings.extend(remarks.into_iter().map(|remark| {
-                let (sink, text) = (Name(remark.sink), UserText(remark.text));
-                match remark.ends_guarantee {
-                    true => Warning::GuaranteeEndsAtSink { sink, why: text },
-                    false => Warning::Program { component: sink, note: text },
-                }
-            }));
+fn apply(found: Diagnosis, scenario: &Scenario, graph: &JobGraph, outcome: &mut RunOutcome) {
+    match found {
+        Diagnosis::Remark { sink, text } => {
+            outcome.warnings.push(Warning::Program { component: Name(sink), note: UserText(text) });
         }
-        Diagnosis::Mistake(Mistake { chain, operator, cause, effect, steps }) => {
-            let [operator, mistake, effect, steps] =
-                [operator, cause, effect, steps.join("\n")].map(UserText);
-            let violation = Violation {
-                subject: Subject::Component(Name(chain)),
-                finding: Finding::OperatorDiverged { operator, mistake, effect, steps },
-                at: outcome.ended,
-                events: Vec::new(),
-            };
-            outcome.verdict = Verdict::Broken { violations: vec![violation] };
+        Diagnosis::Unread(sink) => {
+            let reason = Some("it writes no text file in the run's folder");
+            outcome.assumptions.push(Assumed::Sink { sink, reason });
         }
+        Diagnosis::Released(released) => {
+            let hazard = HazardKind::StuckWatermark;
+            if let Some(chain) = released.stuck_source
+                && !scenario.allows_in(hazard, &released.sink)
+            {
+                let mistake = diagnosis::lack_of_watermarks(graph, chain, &released);
+                report(mistake, &[hazard.id(&released.sink)], outcome);
+            }
+            let ReleasedRows { sink, rows, all, .. } = released;
+            outcome.assumptions.push(Assumed::EndOfInput { sink, rows, all });
+        }
+        Diagnosis::Damage(damage) => judge_damage(damage, scenario, graph, outcome),
+        Diagnosis::Mistake(mistake) => report(mistake, &[], outcome),
         Diagnosis::Undecided(why) => {
-            let why = Why::RowsNotComparable { why: UserText(why) };
-            outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
-            return Err(Skipped::AlreadyDecided);
+            outcome.findings.doubt(Cause::Undecided, Why::RowsNotComparable { why: UserText(why) });
         }
     }
-    Ok(())
+}
+
+fn judge_damage(
+    lines: LineDamage,
+    scenario: &Scenario,
+    graph: &JobGraph,
+    outcome: &mut RunOutcome,
+) {
+    let LineDamage { sink, expected, missing, repeated, has_committer, mistake } = lines;
+    // A guarantee that follows from another sink says nothing about this one.
+    let is_implied = graph.sinks.iter().any(JobSink::is_at_least_once);
+    let stated = (!is_implied).then_some(scenario.guarantee);
+    let promise = if has_committer { Some(Guarantee::ExactlyOnce) } else { stated };
+    let damage = SinkDamage { expected, missing, repeated, ..SinkDamage::default() };
+    let refused = outcome.fates.judge_rows(scenario, &sink, promise, &damage);
+    let names = Vec::from_iter(refused.iter().map(|rule| format!("{rule}:{sink}")));
+    if !names.is_empty() {
+        report(mistake, &names, outcome);
+    }
+}
+
+/// Adds a violation. `allowances` are the names that together accept it, if any do.
+fn report(mistake: Mistake, allowances: &[String], outcome: &mut RunOutcome) {
+    let Mistake { chain, operator, cause, mut effect, steps } = mistake;
+    if !allowances.is_empty() {
+        effect += &format!(". `--allow {}` accepts that", allowances.join(","));
+    }
+    let [operator, mistake, effect, steps] =
+        [operator, cause, effect, steps.join("\n")].map(UserText);
+    outcome.findings.violations.push(Violation {
+        subject: Subject::Component(Name(chain)),
+        finding: Finding::OperatorDiverged { operator, mistake, effect, steps },
+        at: outcome.ended,
+        events: Vec::new(),
+    });
 }

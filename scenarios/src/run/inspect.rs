@@ -11,14 +11,14 @@ use stormglass_engine::node::Node;
 use stormglass_engine::worker::Worker;
 use stormglass_format::budget::{Name, quorum};
 use stormglass_format::plan::PlannedFault;
-use stormglass_format::scenario::{ActionKind, Medium, NetworkSettings, Role};
+use stormglass_format::scenario::{ActionKind, Medium, Role};
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{ClusterFinding, Subject, Witness};
-use stormglass_verdict::pending::Pending;
+use stormglass_verdict::pending::{Obstacle, Pending};
 
 use self::checkpoint_files::FileInspector;
 use super::cluster::SimulatedCluster;
@@ -31,10 +31,12 @@ use crate::checkers::checker::{
 use crate::checkers::delivery_guarantee::mechanism::StoredRows;
 use crate::metrics::event_times::EventTimes;
 use crate::observer::CheckpointStorageEvent;
-use crate::outcome::Why;
 
 pub(super) mod account;
+pub(super) mod assumptions;
 pub(super) mod checkpoint_files;
+pub(super) mod healthy_core;
+pub(super) mod job_limits;
 pub(super) mod load;
 pub(super) mod loss_proofs;
 pub(super) mod quiet;
@@ -66,6 +68,8 @@ pub(super) struct Inspector {
     disturbed: SortedMap<NodeId, Instant>,
     /// Time up to which `disturbed` is current.
     disturbed_until: Instant,
+    /// Last time at which the network was lossy or congested.
+    hindered_at: Instant,
     files: FileInspector,
     /// Set in a run whose verdict nobody reads.
     pub(super) is_off: bool,
@@ -141,10 +145,12 @@ impl Inspector {
         warnings::sample_watermarks(event_times, cluster);
         let files = self.files.damaged_files(cluster, faults);
         let calm_since = |node: &NodeId| self.disturbed.get(node).copied().unwrap_or(Instant::ZERO);
-        let latest = |role| {
-            let nodes = cluster.layout.iter_nodes(role);
-            nodes.map(|node| calm_since(&node)).fold(Instant::ZERO, Ord::max)
-        };
+        let mut machines = cluster.layout.machines().chain(cluster.layout.shared_machines());
+        if cluster.setup.scenario.network.loss.0 > 0
+            || machines.any(|machine| cluster.world.is_busy(machine, Device::Network))
+        {
+            self.hindered_at = now;
+        }
         let all_calm_since = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
         let executed = cluster.world.watcher().metrics.work_done();
         let is_idle = executed == self.executed && now.since(all_calm_since) > IDLE_AFTER;
@@ -164,16 +170,12 @@ impl Inspector {
             now,
             last_disturbed: &self.disturbed,
             quorum_since: quorum_since(cluster, &calm_since),
-            coordinators_healthy_since: latest(Role::Coordinator),
-            stores_healthy_since: latest(Role::Store),
             all_healthy_since: all_calm_since,
-            retransmissions: cluster.world.retransmissions().clone(),
+            calm_since: all_calm_since.max(faults.healed_at).max(self.hindered_at),
             idle_stores: idle_stores(cluster),
             uploads: uploads(cluster),
             ackers: ackers(cluster, &workers),
-            executed,
-            stalled_tasks: stalled_tasks(cluster, &workers),
-            runnable: runnable_tasks(cluster, &workers, &calm_since),
+            runnable: runnable_tasks(cluster, &workers),
             tables: cluster.by_component(table_nodes(cluster)),
             non_member: non_member_worker(cluster),
             memberships: memberships(cluster).map(summarize).collect(),
@@ -304,37 +306,12 @@ fn ackers(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> Vec<Acke
     all
 }
 
-/// Returns the number of tasks of the newest generation that wait for credit. Returns 0 while any
-/// worker machine is working, because some tasks need seconds of CPU time.
-fn stalled_tasks(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> u64 {
-    let mut count = 0;
-    for (_, worker) in workers {
-        worker.visit_backpressure(|_| count += 1, |_, _| {});
-    }
-    let is_working = |node: NodeId| cluster.world.is_working(node.machine);
-    if count > 0 && cluster.layout.iter_nodes(Role::Worker).any(is_working) { 0 } else { count }
-}
-
 /// Returns the tasks of the newest generation that could work now.
-fn runnable_tasks(
-    cluster: &SimulatedCluster,
-    workers: &[(NodeId, &Worker)],
-    calm_since_of: &dyn Fn(&NodeId) -> Instant,
-) -> Vec<RunnableTask> {
+fn runnable_tasks(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> Vec<RunnableTask> {
     let (world, now) = (&cluster.world, cluster.world.now());
-    let NetworkSettings { patience, keepalive, .. } = cluster.setup.scenario.network;
     let metrics = &world.watcher().metrics;
     let mut brokers = cluster.layout.nodes(Role::Broker);
     brokers.extend(&cluster.layout.shared_topics.read_from);
-    let all_calm_since =
-        |nodes: &[NodeId]| nodes.iter().map(calm_since_of).fold(Instant::ZERO, Ord::max);
-    let role_calm_since = |role| all_calm_since(&cluster.layout.nodes(role));
-    let brokers_calm = all_calm_since(&brokers);
-    // A partition takes no records during a change of its leader or in-sync set, which needs a
-    // majority of the coordinators. A broker asks for one change at a time, so all others wait too.
-    let mut processes = brokers.iter().filter_map(|node| world.process(*node)?.service::<Broker>());
-    let is_topic_offline = processes.any(Broker::awaits_controller)
-        && now.since(quorum_since(cluster, calm_since_of)) <= patience.max(keepalive);
     // Records arrive by the clock of a broker or of the reader's machine, which may be slow.
     let arrived_for = |reader: NodeId| {
         let machines =
@@ -357,47 +334,18 @@ fn runnable_tasks(
             let is_lag_unknown =
                 matches!((medium, broker), (None, _) | (Some(Medium::Topic), "rabbitmq" | "hdfs"));
             // A file can be read when its last record has arrived.
-            let (batch_size, input_calm) = match medium {
-                Some(Medium::LocalFiles) => (RECORDS_PER_FILE, brokers_calm),
-                Some(Medium::StoredFiles) => {
-                    (RECORDS_PER_FILE, brokers_calm.max(role_calm_since(Role::Store)))
-                }
-                _ => (1, brokers_calm),
+            let batch_size = match medium {
+                Some(Medium::LocalFiles | Medium::StoredFiles) => RECORDS_PER_FILE,
+                _ => 1,
             };
-            // On a congested link, a source's fetch can queue behind other traffic.
-            let mut ends = brokers.iter().chain([&node]);
-            let is_congested = |end: &NodeId| world.is_busy(end.machine, Device::Network);
             if is_source
-                && (is_lag_unknown
-                    || (is_topic_offline && medium == Some(Medium::Topic))
-                    || metrics.lag_of(task, arrived_for(node), batch_size) == 0
-                    || ends.any(is_congested))
+                && (is_lag_unknown || metrics.lag_of(task, arrived_for(node), batch_size) == 0)
             {
                 continue;
             }
-            // A source may wait for an unresponsive broker or store, and any task may wait to
-            // be started by a coordinator that is cut off.
-            let start = (!worker.is_running()).then(|| role_calm_since(Role::Coordinator));
-            let healthy_since = match is_source.then_some(input_calm).max(start) {
-                Some(awaited) => calm_since_of(&node).max(awaited) + patience.max(keepalive),
-                None => calm_since_of(&node),
-            };
             let executed = metrics.work.executions(task);
-            let mut suppliers = Vec::new();
-            let mut awaited = if is_source { brokers.clone() } else { Vec::new() };
-            if start.is_some() {
-                awaited.extend(cluster.layout.iter_nodes(Role::Coordinator));
-            }
-            let service = component.service.map(|id| cluster.setup.topology.service(id));
-            if is_source && service.is_some_and(|it| it.is_fenced && it.name == Role::Broker.name())
-            {
-                suppliers.extend(cluster.layout.iter_nodes(Role::Broker));
-            }
-            if medium == Some(Medium::StoredFiles) {
-                suppliers.extend(cluster.layout.iter_nodes(Role::Store));
-                awaited.extend(cluster.layout.iter_nodes(Role::Store));
-            }
-            runnable.push(RunnableTask { task, node, executed, suppliers, awaited, healthy_since });
+            let needs_peer = is_source || !worker.is_running();
+            runnable.push(RunnableTask { task, node, executed, needs_peer });
         }
     }
     runnable
@@ -479,6 +427,10 @@ pub(super) fn inspect_database(
     faults: &FaultInjector,
     is_complete: bool,
 ) {
+    // Only a checkpoint promises which rows are final.
+    if !cluster.setup.scenario.recovery.takes_checkpoints() {
+        return;
+    }
     let (at, topology) = (cluster.world.now(), &cluster.setup.topology);
     let services = cluster.layout.services_of(topology);
     let written: Vec<NodeId> = topology
@@ -516,7 +468,7 @@ pub(super) fn inspect_database(
 
 /// Returns the reason if sources wait forever because they align their watermarks with a
 /// partition that has no more records but never ends: it is endless, or its last are dead letters.
-pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) -> Option<Why> {
+pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) -> Option<Obstacle> {
     let (Pending::Records { partition, .. }
     | Pending::Acknowledgements { partition, .. }
     | Pending::Committed { partition, .. }) = pending
@@ -547,7 +499,7 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
             && time.watermark > slowest.watermark.saturating_add(time.drift.as_millis())
     })?;
     let partition = waiting.next.partition();
-    (never_ends && is_drained).then_some(Why::HeldByAlignment { partition, by })
+    (never_ends && is_drained).then_some(Obstacle::Alignment { partition, by })
 }
 
 /// Reports state that nothing will ever clear.

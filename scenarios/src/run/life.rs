@@ -15,7 +15,7 @@ use super::cluster::SimulatedCluster;
 use super::savepoint::hand_over;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
-use crate::outcome::{Cause, RunOutcome, Verdict, Why};
+use crate::outcome::{Cause, RunOutcome, Why};
 
 /// Roles whose machines belong to one deployment.
 const REPLACED: [Role; 5] =
@@ -92,12 +92,14 @@ impl TopologyRun {
         let index = next.deployment() + 1;
         let metadata = self.final_metadata().filter(|_| self.is_hand_over_due());
         let inherited = metadata.map(|metadata| metadata.for_deployment(index));
-        let cause = outcome.unjudged().map(|unjudged| unjudged.cause);
-        let has_no_failure = outcome.violations().is_empty()
-            && matches!(cause, None | Some(Cause::Vacuous | Cause::NotSimulated));
-        if inherited.is_none() && has_no_failure {
-            outcome.verdict = Verdict::not_judged(Cause::Undecided, Why::NoSavepoint);
+        // The last deployment decides the doubts about the whole life.
+        outcome.findings.doubts.retain(|doubt| doubt.cause != Cause::Vacuous);
+        outcome.findings.decide();
+        outcome.findings.doubts.retain(|doubt| doubt.cause != Cause::NotSimulated);
+        if inherited.is_none() {
+            outcome.findings.doubt(Cause::Undecided, Why::NoSavepoint { error: None });
         }
+        outcome.decide();
         next.select_deployment(index);
         let stopped_at = self.progress.stopped_at.unwrap_or(now);
         let faults = self.faults.intervals(&self.cluster);

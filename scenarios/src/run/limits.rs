@@ -114,7 +114,8 @@ fn allowance(setup: &Setup) -> Work {
     let busy_nanos =
         records::duration(log).as_nanos().max(last_fault.nanos()).saturating_add(downtime);
     // The drain timeout counts twice.
-    let seconds = busy_nanos / 1_000_000_000 + scenario.drain_timeout().as_nanos() / 500_000_000;
+    let seconds =
+        busy_nanos / 1_000_000_000 + plan.drain_timeout(scenario).as_nanos() / 500_000_000;
     let size = ClusterLayout::new(scenario).machines().len() as u64 + u64::from(topology.tasks());
     let idle = seconds.saturating_mul(size * IDLE_EVENTS).min(MAX_IDLE_EVENTS);
     let own = Work {

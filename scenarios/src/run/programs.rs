@@ -2,7 +2,7 @@
 //! are compared with those of the same job without faults. That says nothing unless the children
 //! repeat their answers, and the rows do not depend on timing.
 
-#![allow(clippy::result_large_err, reason = "a verdict is returned once per run")]
+#![allow(clippy::result_large_err, reason = "a doubt is returned once per run")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
-use stormglass_format::scenario::{Guarantee, Operation, RowDamage};
+use stormglass_format::scenario::{Guarantee, Operation};
 use stormglass_multilang::{DamageCause, SecondRun};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
@@ -20,15 +20,14 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violati
 use super::cluster::SimulatedCluster;
 use super::setup::Setup;
 use super::warnings::component_name;
+use crate::outcome::fates::{Acceptance, Fate, FateEffect, FateRule, Fates, SinkDamage};
 use crate::outcome::rows::{RowRecording, SinkRows};
-use crate::outcome::{Cause, RunOutcome, Verdict, Why};
+use crate::outcome::{Cause, RunOutcome, Unjudged, Why};
 
 /// The difference between two tables of a sink.
 #[derive(Debug, Default)]
 struct Damage {
-    lost: u64,
-    changed: u64,
-    repeated: u64,
+    rows: SinkDamage,
     missing_rows: Vec<Vec<Value>>,
     /// A row that is missing, and the last wrong one with the same key.
     example: [Option<UserText>; 2],
@@ -57,6 +56,7 @@ impl Damage {
             groups.entry(key).or_default().insert(row, tally);
         }
         let (mut damage, mut worst) = (Damage::default(), (0, 0));
+        damage.rows.expected = expected_counts.values().map(|copies| copies.unsigned_abs()).sum();
         for rows in groups.values() {
             let (mut missing, mut changed, mut repeated) = (0, 0, 0);
             for tally in rows.values() {
@@ -67,31 +67,22 @@ impl Damage {
                 };
                 *total += tally.surplus.unsigned_abs();
             }
-            damage.lost += u64::saturating_sub(missing, changed);
+            damage.rows.missing += u64::saturating_sub(missing, changed);
             let lacking = rows.iter().filter(|(_, tally)| tally.surplus < 0);
             damage.missing_rows.extend(lacking.map(|(row, _)| row.values.to_vec()));
-            damage.changed += changed;
-            damage.repeated += repeated;
+            damage.rows.changed += changed;
+            damage.rows.repeated += repeated;
             // The examples are a missing and a surplus row of the group with the most damage.
             if (missing + changed, repeated) > worst {
                 worst = (missing + changed, repeated);
                 damage.example = [-1, 1].map(|sign| {
                     let wrong = rows.iter().filter(|(_, tally)| tally.surplus.signum() == sign);
                     let last = wrong.max_by_key(|(_, tally)| (!tally.is_expected, tally.position));
-                    last.map(|(row, _)| UserText(format!("{:.200}", row.json())))
+                    last.map(|(row, _)| UserText(row.json()))
                 });
             }
         }
         damage
-    }
-
-    fn exceeds(&self, tolerated: &[RowDamage]) -> bool {
-        let counts = [
-            (RowDamage::Lost, self.lost),
-            (RowDamage::Changed, self.changed),
-            (RowDamage::Repeated, self.repeated),
-        ];
-        counts.iter().any(|(kind, rows)| *rows > 0 && !tolerated.contains(kind))
     }
 }
 
@@ -118,17 +109,17 @@ fn verify(
     setup: &Setup,
     outcome: &RunOutcome,
     extent: impl Fn(&Component) -> SecondRun,
-) -> Result<(), Verdict> {
+) -> Result<(), Unjudged> {
     for component in setup.topology.externals().filter(|_| !setup.record.trusts_children) {
         if let Err(why) = outcome.children.verify(component, extent(component)) {
             let why = Why::NotRepeatable { component: component.id, why: UserText(why) };
-            return Err(Verdict::not_judged(Cause::Undecided, why));
+            return Err(Unjudged::new(Cause::Undecided, why));
         }
     }
     Ok(())
 }
 
-/// Adds the checks and warnings of programs to an outcome, and changes its verdict if they fail.
+/// Adds the checks, findings and warnings of programs to an outcome.
 pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     let setup = &*cluster.setup;
     setup.scenario.origin.python_files().for_each(|file| outcome.children.add_calls(file));
@@ -156,11 +147,21 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
             outcome.duplicates.outputs = 0;
         }
     }
+    // With faults, these come from the run without them, and the rows show any further loss.
+    for component in setup.topology.externals().filter(|_| !is_disturbed) {
+        let (tuples, detail) = outcome.children.failed_for_good(&setup.topology, component);
+        let may_lose = setup.scenario.guarantee == Guarantee::AtMostOnce;
+        let fate = Fate {
+            among: outcome.flow.records,
+            detail,
+            accepted: may_lose.then_some(Acceptance::Guarantee),
+            ..Fate::new(FateRule::FailedTuples, FateEffect::Lost, &component.name, tuples)
+        };
+        outcome.fates.add(&setup.scenario, fate);
+    }
     let result =
         if is_disturbed { judge_faults(cluster, outcome) } else { judge_calm(setup, outcome) };
-    if let Err(verdict) = result {
-        outcome.verdict = verdict;
-    }
+    outcome.findings.doubts.extend(result.err());
 }
 
 fn is_stuck(outcome: &RunOutcome) -> bool {
@@ -168,23 +169,16 @@ fn is_stuck(outcome: &RunOutcome) -> bool {
 }
 
 /// Judges a run without faults and rebalances, which has nothing to be compared with.
-fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
+fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Unjudged> {
     if outcome.program_failure().is_some() {
         return Ok(());
     }
     let is_suspicious =
-        outcome.verdict != Verdict::Holds || outcome.published.values().all(|rows| *rows == 0);
+        !outcome.findings.is_empty() || outcome.published.values().all(|rows| *rows == 0);
     verify(setup, outcome, |component| {
         let is_bolt = !component.inputs.is_empty();
         if is_suspicious && is_bolt { SecondRun::Patient } else { SecondRun::Brief }
-    })?;
-    let mut bolts = setup.topology.externals().filter(|_| is_stuck(outcome));
-    match bolts.find_map(|bolt| Some((bolt.id, UserText(outcome.children.unacked(bolt)?)))) {
-        Some((component, note)) => {
-            Err(Verdict::not_judged(Cause::JobFailed, Why::NeverAcked { component, note }))
-        }
-        None => Ok(()),
-    }
+    })
 }
 
 fn violation(culprit: &Component, finding: Finding, at: Instant) -> Violation {
@@ -197,12 +191,12 @@ fn violation(culprit: &Component, finding: Finding, at: Instant) -> Violation {
 }
 
 /// Judges a run with faults or rebalances by the same job without them.
-fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<(), Verdict> {
+fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<(), Unjudged> {
     let (setup, topology) = (&*cluster.setup, &cluster.setup.topology);
     let failure = outcome
         .program_failure()
         .map(|(component, error, output)| (component, error.clone(), output.clone()));
-    let holds = outcome.verdict == Verdict::Holds;
+    let holds = outcome.findings.is_empty();
     let is_complete = holds && cluster.world.watcher().checkers.is_complete();
     let check = outcome.checks.len();
     let why = if holds && !is_complete { Skipped::Unfinished } else { Skipped::AlreadyDecided };
@@ -211,14 +205,19 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
         return Ok(());
     }
     let fault_free = run_without_faults(setup, None, outcome);
-    if fault_free.verdict != Verdict::Holds {
-        return Err(fault_free.verdict);
+    let failed = fault_free.fates.rules.iter().filter(|fate| fate.rule == FateRule::FailedTuples);
+    outcome.fates.rules.extend(failed.cloned());
+    if !fault_free.findings.is_empty() {
+        // The job fails without faults, so the findings of this run are only symptoms.
+        outcome.findings = fault_free.findings;
+        return Ok(());
     }
     if let Some((component, error, output)) = failure {
         verify(setup, outcome, |_| SecondRun::Whole)?;
         let finding = Finding::ProgramFailed { component, error, output };
-        let violations = vec![violation(topology.component(component), finding, outcome.ended)];
-        return Err(Verdict::Broken { violations });
+        let failed = violation(topology.component(component), finding, outcome.ended);
+        outcome.findings.violations.push(failed);
+        return Ok(());
     }
     let first_fault = outcome.faults.iter().filter_map(|fault| fault.at).min();
     for spout in topology.spouts().filter(|spout| spout.is_external) {
@@ -232,35 +231,35 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
     }
     let violations = compare_rows(cluster, &fault_free, outcome)?;
     outcome.checks[check] = CheckFacts::new(CheckKind::SameRows, Ok(()));
-    if violations.is_empty() { Ok(()) } else { Err(Verdict::Broken { violations }) }
+    outcome.findings.violations.extend(violations);
+    Ok(())
 }
 
-/// Compares the rows of each sink with those of the run without faults. Damage that the scenario
-/// tolerates is a warning. Damage that other delays alone cause leaves the run not judged.
+/// Compares the rows of each sink with those of the run without faults. Damage that other delays
+/// alone cause leaves the run not judged.
 fn compare_rows(
     cluster: &SimulatedCluster,
     fault_free: &RunOutcome,
     outcome: &mut RunOutcome,
-) -> Result<Vec<Violation>, Verdict> {
+) -> Result<Vec<Violation>, Unjudged> {
     let setup = &*cluster.setup;
     let Setup { scenario, topology, .. } = setup;
-    let may_lose = (scenario.guarantee == Guarantee::AtMostOnce).then_some(RowDamage::Lost);
-    let tolerated = &[&scenario.topology.storm.tolerate, may_lose.as_slice()].concat();
+    let fails = |fates: &mut Fates, sink: &str, damage: &Damage| {
+        !fates.judge_rows(scenario, sink, Some(scenario.guarantee), &damage.rows).is_empty()
+    };
     let (mut violations, mut other_delays, mut all_repeated) = (Vec::new(), None, 0);
     for (index, (found, expected)) in cluster.rows().iter().zip(&fault_free.rows).enumerate() {
-        let damage = Damage::between(expected, found);
-        if !damage.exceeds(&[]) {
+        let mut damage = Damage::between(expected, found);
+        let SinkDamage { missing: lost, changed, repeated, .. } = damage.rows;
+        if lost + changed + repeated == 0 {
             continue;
         }
         let sink = topology.find(&found.sink).expect("rows belong to sinks");
         let emitter = topology.component(sink.inputs[0].from);
         let (culprit, cause) = find_cause(cluster, sink, &damage, outcome, fault_free).unzip();
-        all_repeated += damage.repeated;
-        let is_tolerated = !damage.exceeds(tolerated);
-        let Damage { lost, changed, repeated, example: [missing, extra], .. } = damage;
-        if is_tolerated {
-            let sink = component_name(sink);
-            outcome.warnings.push(Warning::RowsTolerated { sink, lost, changed, repeated, cause });
+        all_repeated += repeated;
+        damage.rows.cause = cause.as_ref().map(ToString::to_string);
+        if !fails(&mut outcome.fates, &sink.name, &damage) {
             continue;
         }
         if other_delays.is_none() && !setup.record.trusts_children {
@@ -269,17 +268,21 @@ fn compare_rows(
             other_delays = Some(run_without_faults(setup, Some(fork), outcome));
         }
         if let Some(other) = &other_delays
-            && other.verdict == Verdict::Holds
-            && Damage::between(expected, &other.rows[index]).exceeds(tolerated)
+            && other.findings.is_empty()
+            && fails(
+                &mut Fates::default(),
+                &sink.name,
+                &Damage::between(expected, &other.rows[index]),
+            )
         {
             let is_declared = scenario.topology.components.contains_key(&*sink.name);
             let owner = if is_declared { sink } else { emitter };
             let key = Name(format!("topology.components.{}.key", owner.name));
             let why = Why::TimingDecides { sink: component_name(sink), key };
-            outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
+            outcome.findings.doubt(Cause::Undecided, why);
             continue;
         }
-        let sink = component_name(sink);
+        let (sink, [missing, extra]) = (component_name(sink), damage.example);
         let finding = Finding::RowsDamaged { sink, lost, changed, repeated, missing, extra, cause };
         violations.push(violation(culprit.unwrap_or(emitter), finding, outcome.ended));
     }
@@ -297,7 +300,7 @@ fn find_cause<'a>(
 ) -> Option<(&'a Component, UserText)> {
     let upstream = Vec::from_iter(cluster.world.watcher().checkers.dataflow.upstream(sink));
     let children = &mut outcome.children;
-    let DamageCause { component, text } = if damage.exceeds(&[RowDamage::Repeated]) {
+    let DamageCause { component, text } = if damage.rows.missing + damage.rows.changed > 0 {
         children.cause_of_loss(&fault_free.children, &upstream, &damage.missing_rows)?
     } else {
         children.cause_of_repeats(&upstream)?

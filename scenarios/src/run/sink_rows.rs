@@ -10,22 +10,21 @@ use stormglass_cluster::cluster::deployments::first_generation;
 use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::{AuditScope, Guarantee, Harm};
+use stormglass_format::scenario::{Guarantee, Harm};
 use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowDifference, RowField};
 use stormglass_reference_sql::meaning::ClockRange;
-use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Subject, Violation};
 
 use super::cluster::{JobRole, SimulatedCluster};
-use super::setup::{RecordOptions, Setup};
+use super::setup::Setup;
 use super::termination::Progress;
 use crate::checkers::whole_input::RunEnd;
 use crate::outcome::results::{DeviationCause, ResultFacts};
 use crate::outcome::rows::SinkRows;
-use crate::outcome::{RestartFacts, RunOutcome, Why};
+use crate::outcome::{RestartFacts, RunOutcome};
 
 /// Compares the tables of the sinks with those that the topology computes from the whole input.
 pub(super) fn compare_with_whole_input(
@@ -113,50 +112,6 @@ fn clock_range(cluster: &SimulatedCluster) -> Option<ClockRange> {
     let first = scenario.clock_epoch().as_millis();
     let range = ClockRange { first, last: first + (elapsed + lead).as_millis() + 1 };
     (!moves_clock(&cluster.setup) && cluster.role == JobRole::First).then_some(range)
-}
-
-/// Returns the same run of a SQL job with state that does not expire.
-pub(super) fn without_expiry(origin: &Setup) -> Option<Setup> {
-    let oracle = JobOracle::of(&origin.topology)?;
-    if let Some(hosted) = &oracle.hosted {
-        let lasting_job = Some(hosted.without_expiry().ok()??);
-        let record = RecordOptions::default();
-        return Some(Setup { lasting_job, record, fail_fast: false, ..origin.clone() });
-    }
-    let lasting = oracle.without_expiry(&origin.topology);
-    let record = RecordOptions { tables: true, ..RecordOptions::default() };
-    let mut setup =
-        Setup { topology: Arc::new(lasting), record, fail_fast: false, ..origin.clone() };
-    for topology in setup.upgrade.iter_mut().flat_map(|life| &mut life.topologies) {
-        let lasting = JobOracle::of(topology).map(|oracle| oracle.without_expiry(topology));
-        if let Some(lasting) = lasting {
-            *topology = Arc::new(lasting);
-        }
-    }
-    Arc::make_mut(&mut setup.scenario).audit = AuditScope::All;
-    Some(setup)
-}
-
-/// Returns the reason not to judge a script that has run to its end without a row for any sink.
-pub(super) fn lack_of_rows(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Option<Why> {
-    let Setup { scenario, topology, expected, savepoint, .. } = &*cluster.setup;
-    let is_whole_run = savepoint.is_none()
-        && cluster.setup.next_hand_over().is_none()
-        && outcome.skipped(CheckKind::WholeInput) != Some(&Skipped::Unfinished);
-    let is_silent = outcome.published.values().all(|rows| *rows == 0);
-    let sink = Name(topology.sinks().next()?.name.to_string());
-    (scenario.origin.script().is_some() && is_whole_run && is_silent && expected.is_empty()).then(
-        || open_window(cluster).unwrap_or(Why::NoRows { records: outcome.flow.records, sink }),
-    )
-}
-
-fn open_window(cluster: &SimulatedCluster) -> Option<Why> {
-    let Setup { scenario, topology, .. } = &*cluster.setup;
-    let window = scenario.origin.script()?.script().processing_window()?;
-    let audit = &cluster.world.watcher().checkers.audit;
-    let is_open = scenario.is_hosted_script()
-        || topology.components().iter().any(|bolt| audit.awaits_first_timer(bolt.id));
-    is_open.then_some(Why::WindowStillOpen { window })
 }
 
 /// Lists the checks of expected rows as skipped if the verdict was decided before them.

@@ -12,6 +12,7 @@ use stormglass_verdict::pending::Pending;
 
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
+use super::inspect::job_limits::LimitCounts;
 use super::setup::Setup;
 use crate::checkers::connectors::lookups::max_replica_lag;
 
@@ -44,6 +45,8 @@ pub(super) struct Progress {
     progress: u64,
     /// Time at which `progress` last rose.
     pub advanced_at: Instant,
+    /// The counts of exceeded limits at that time.
+    pub exceeded: LimitCounts,
     /// Time until which a busy job continues although it is out of time.
     overtime_until: Instant,
     /// Number of packets that unfinished restores had received at the last sample in overtime.
@@ -73,7 +76,7 @@ impl Progress {
         Progress {
             input_duration,
             sealed_at,
-            lull: setup.scenario.drain_timeout() + replay,
+            lull: setup.plan.drain_timeout(&setup.scenario) + replay,
             ..Self::default()
         }
     }
@@ -101,6 +104,7 @@ impl Progress {
             let progress = observer.metrics.progress(acking) + observer.children.progress();
             if progress > self.progress {
                 (self.progress, self.advanced_at) = (progress, now);
+                self.exceeded = LimitCounts::of(cluster);
             }
         }
     }
@@ -208,7 +212,8 @@ impl Progress {
                 && !has_new_work(cluster);
             return has_settled || now >= self.deadline(faults) + delay;
         }
-        self.is_out_of_time(cluster, faults) && now >= self.overtime_until
+        self.is_overdue(cluster, faults)
+            && now >= self.overtime_until.max(self.advanced_at + self.lull)
     }
 
     /// Whether a running job should have finished, or has stood still between two faults.
@@ -217,15 +222,6 @@ impl Progress {
         self.complete_at.is_none()
             && (is_late || self.standstill(cluster, faults) >= self.lull)
             && cluster.world.watcher().checkers.aborted_at().is_none()
-    }
-
-    /// Whether the job is overdue, and has not advanced for a whole lull.
-    pub(super) fn is_out_of_time(
-        &self,
-        cluster: &SimulatedCluster,
-        faults: &FaultInjector,
-    ) -> bool {
-        self.is_overdue(cluster, faults) && cluster.world.now() >= self.advanced_at + self.lull
     }
 
     /// Notes that work which `began` in time continues, which gives the job another lull.

@@ -14,7 +14,7 @@ use super::setup::Setup;
 use super::termination::Progress;
 use crate::metrics::event_times::EventTimes;
 use crate::metrics::{LoadSampler, RecoveryMeasurement};
-use crate::outcome::overload::OverloadTrial;
+use crate::outcome::{Overload, Shortfall};
 
 /// The parts that drive and measure one topology.
 #[derive(Clone, Debug)]
@@ -29,7 +29,13 @@ pub(super) struct TopologyRun {
     pub load: LoadSampler,
     pub account: AccountSampler,
     pub resources: ResourceSampler,
-    pub overload: OverloadTrial,
+    /// Set if the job falls behind even without faults.
+    pub shortfall: Option<Shortfall>,
+    pub is_rate_measured: bool,
+    /// Set if the job stands still only for a lack of time.
+    pub overload: Option<Overload>,
+    /// Whether the run is part of a trial, and must not start another.
+    pub is_trial: bool,
     /// Event time in the partitions of the input.
     pub event_times: EventTimes,
     pub recovery_measurement: RecoveryMeasurement,
@@ -47,7 +53,10 @@ impl TopologyRun {
             load: LoadSampler::new(cluster.setup.scenario.effective_scale() > 1),
             account: AccountSampler::default(),
             resources: ResourceSampler::default(),
-            overload: OverloadTrial::Untried,
+            shortfall: None,
+            is_rate_measured: false,
+            overload: None,
+            is_trial: false,
             event_times: EventTimes::default(),
             recovery_measurement: RecoveryMeasurement::Off,
             cluster,
@@ -60,9 +69,7 @@ impl TopologyRun {
         self.quiet = self.quiet.for_next_deployment(&setup);
         self.load = LoadSampler::new(setup.scenario.effective_scale() > 1);
         (self.inspector, self.account, self.resources, self.event_times) = Default::default();
-        if self.overload != OverloadTrial::Off {
-            self.overload = OverloadTrial::Untried;
-        }
+        (self.shortfall, self.is_rate_measured, self.overload) = (None, false, None);
         self.faults.healed_at = self.faults.healed_at.max(self.cluster.world.now());
         self.cluster.replace_job(setup);
         self.inspector.on_boot(&self.cluster);
@@ -108,10 +115,13 @@ impl TopologyRun {
                 // One restore ends by itself, however large the state is.
                 let began = cluster.world.watcher().metrics.restarts.last_failure_time();
                 progress.on_busy(began.unwrap_or(Instant::ZERO), now, faults);
-            } else if self.resources.while_stuck.is_saturated() {
+            } else if self.resources.while_stuck.is_saturated()
+                && (self.is_trial || progress.exceeded.exceeded_since(cluster).is_empty())
+            {
+                // So does work that no timeout interrupts, and the old backlog of a faster copy.
                 progress.on_busy(now, now, faults);
             }
-            self.try_overload();
+            self.measure_shortfall();
         }
         if self.sealer.is_open()
             && (self.progress.has_published_all(&self.cluster) || self.is_job_over())
@@ -154,8 +164,7 @@ impl TopologyRun {
 
     fn is_job_over(&self) -> bool {
         let TopologyRun { cluster, faults, progress, .. } = self;
-        let is_overloaded = self.overload.proved().is_some_and(|overload| !overload.is_tolerable());
-        is_overloaded || progress.is_over(cluster, faults)
+        self.severe_shortfall().is_some() || progress.is_over(cluster, faults)
     }
 }
 

@@ -14,6 +14,7 @@ use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
 use stormglass_flink_rules::{DefectEffect, HazardKind, fine_times_of, flink_defects};
 use stormglass_format::UnusedKeys;
+use stormglass_format::allowance::Allowance;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom};
 use stormglass_inputs::rows::NO_ROWS;
@@ -30,7 +31,7 @@ use super::cluster::SimulatedCluster;
 use super::setup::{Setup, Upstream, table_input};
 use super::termination::Progress;
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
-use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict};
+use crate::outcome::{DEAD_LETTERS, RunOutcome};
 
 /// Minimum time that a partition must hold back a watermark to be reported.
 const STALL_THRESHOLD: Span = Span::secs(10);
@@ -62,6 +63,7 @@ pub(super) fn of_run(
 ) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if progress.complete_at.is_some() {
+        warnings.extend(cluster.world.watcher().checkers.recovery.open_transactions());
         warnings.extend(silent_sinks(cluster, outcome));
         warnings.extend(stalled_watermarks(cluster, event_times));
     }
@@ -89,7 +91,7 @@ pub(super) fn of_run(
         let timeout = setup.scenario.sink.transaction_timeout;
         warnings.push(Warning::TransactionsExpired { count, timeout });
     }
-    let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
+    let planted = outcome.reached.iter().filter(|_| outcome.findings.is_empty());
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
         (bug, 0) => Warning::BugNotReached { bug },
         (bug, times) => Warning::BugNotNoticed { bug, times },
@@ -140,7 +142,7 @@ fn known_defects(
     }
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
     // A run shows whether a race has happened. Hosted Flink does not report late records.
-    let differs = outcome.verdict != Verdict::Holds || outcome.deviations().next().is_some();
+    let differs = !outcome.findings.is_empty() || outcome.deviations().next().is_some();
     let may_be_late = outcome.flow.late > 0 || scenario.is_hosted_script() && differs;
     defects.retain(|defect| may_be_late || defect.kind.effect != DefectEffect::LateRows);
     let texts = defects.iter().map(|found| (parsed.place(&found.location), found.kind.to_string()));
@@ -163,7 +165,7 @@ fn reading_orders(mut records: Vec<StepRecord>) -> Vec<Vec<StepRecord>> {
     ahead.chain([records.clone()]).collect()
 }
 
-/// Warns about the records and fields in files that the tables of a script pass over.
+/// Warns about the fields in files that the tables of a script pass over.
 fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for spout in topology.spouts() {
@@ -173,18 +175,10 @@ fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
             continue;
         };
         let Some(file) = source.file().filter(|_| codec.can_ignore()) else { continue };
-        let (mut errors, mut columns) = (Vec::new(), SortedSet::new());
+        let mut columns = SortedSet::new();
         for (record, position) in records {
-            errors.extend(codec.ignored_error(&record));
             columns.extend(codec.ignored_metadata(&record, position));
         }
-        let dropped = errors.iter().filter(|(_, is_dropped)| *is_dropped).count() as u64;
-        warnings.extend(errors.first().map(|(error, _)| Warning::ParseErrorsIgnored {
-            table: component_name(spout),
-            dropped,
-            damaged: errors.len() as u64 - dropped,
-            error: UserText(error.to_string()),
-        }));
         warnings.extend(columns.into_iter().map(|column| Warning::MetadataIgnored {
             table: component_name(spout),
             column: Name(column.into()),
@@ -348,7 +342,11 @@ fn inapplicable_settings(scenario: &Scenario) -> impl Iterator<Item = Warning> {
 fn unknown_allowed_sinks(scenario: &Scenario) -> Vec<Warning> {
     let Some(parsed) = scenario.origin.script() else { return Vec::new() };
     let warning = |id: &String| {
-        let (_, sink) = HazardKind::of_id(id).and(id.split_once(':'))?;
+        let of_fate = Allowance::parse(id).and_then(|allowance| allowance.place);
+        if of_fate.is_some_and(|table| parsed.script().codec(table).is_some()) {
+            return None;
+        }
+        let sink = of_fate.or_else(|| Some(HazardKind::of_id(id).and(id.split_once(':'))?.1))?;
         let is_unknown = parsed.script().job.inserts.iter().all(|insert| insert.sink != sink);
         is_unknown.then(|| Warning::SettingInapplicable {
             setting: Name(format!("allow {id}")),

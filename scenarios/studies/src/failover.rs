@@ -19,7 +19,7 @@ use stormglass_format::scenario::{
 };
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{
-    Cause, ComponentFacts, RecoveryFacts, RestartFacts, RunOutcome, Shortfall, Verdict,
+    Cause, ComponentFacts, RecoveryFacts, RestartFacts, RunOutcome, Shortfall,
 };
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
@@ -345,12 +345,12 @@ fn lasting_restart(restarts: &[RestartFacts]) -> Option<&RestartFacts> {
 }
 
 fn why_not_recovered(outcome: &RunOutcome) -> Option<NoRecovery> {
-    match &outcome.verdict {
-        Verdict::Broken { .. } => Some(NoRecovery::Broken),
-        Verdict::CouldNotJudge(why) if why.cause == Cause::JobFailed => Some(NoRecovery::GivesUp),
-        Verdict::CouldNotJudge(why) if why.cause == Cause::Overloaded => {
-            Some(NoRecovery::Overloaded)
-        }
+    if outcome.verdict.is_failure() {
+        return Some(NoRecovery::Broken);
+    }
+    match outcome.unjudged()?.cause {
+        Cause::JobFailed => Some(NoRecovery::GivesUp),
+        Cause::Overloaded => Some(NoRecovery::Overloaded),
         _ => None,
     }
 }

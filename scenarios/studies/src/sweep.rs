@@ -37,6 +37,7 @@ use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
 use stormglass_inputs::file::InputFile;
+use stormglass_runner::verdict::Verdict;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
@@ -51,7 +52,7 @@ mod tests;
 pub mod useful_work;
 pub mod variant;
 
-use facts::{Measure, SweepFacts, SweepVerdict};
+use facts::{Measure, SweepFacts};
 use grid::{Grid, GridAxis, GridPoint, Unit};
 use statistics::{PairedDifference, Summary};
 use variant::Variant;
@@ -300,7 +301,7 @@ impl CellResults {
 
     fn by_seed(&self, measure: Measure) -> impl Iterator<Item = Option<f64>> {
         self.runs.iter().map(move |run| match run.facts.verdict {
-            SweepVerdict::CouldNotJudge if self.skips_unjudged => None,
+            Verdict::CouldNotJudge if self.skips_unjudged => None,
             _ => measure.sample(&run.facts),
         })
     }
@@ -311,7 +312,7 @@ impl CellResults {
         PairedDifference::of(&Vec::from_iter(pairs.filter_map(|(own, base)| Some(own? - base?))))
     }
 
-    pub fn count(&self, verdict: SweepVerdict) -> u64 {
+    pub fn count(&self, verdict: Verdict) -> u64 {
         self.runs.iter().filter(|run| run.facts.verdict == verdict).count() as u64
     }
 
@@ -338,6 +339,6 @@ impl CellResults {
 
     /// Returns the number of runs whose verdict is not `holds`.
     pub fn failed(&self) -> u64 {
-        self.runs.len() as u64 - self.count(SweepVerdict::Holds)
+        self.runs.len() as u64 - self.count(Verdict::Holds)
     }
 }

@@ -187,6 +187,7 @@ impl Vertex {
         bounded.every = self.watermark_interval.unwrap_or(bounded.every);
         match self.by.as_str() {
             "idle" => bounded.idle_after(Span::millis(150)),
+            "aligned-idle" => bounded.aligned_within(SECOND * 2).idle_after(SECOND),
             "aligned" => bounded.aligned_within(SECOND * 2),
             _ => bounded,
         }
@@ -212,7 +213,7 @@ impl Vertex {
     }
 }
 
-const WATERMARKS: &[&str] = &["bounded", "idle", "aligned", "counted", "untimed"];
+const WATERMARKS: &[&str] = &["bounded", "idle", "aligned", "aligned-idle", "counted", "untimed"];
 
 fn known_kind<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     let operators = OPERATORS.iter().map(|kind| kind.name);

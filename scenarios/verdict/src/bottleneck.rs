@@ -15,8 +15,6 @@ pub enum Bottleneck {
     Service(NodeId),
     /// The request limit of the object store.
     StoreRequests,
-    /// Stores transfer state, although each of their devices can be idle.
-    StateTransfer,
 }
 
 impl IsFact for Bottleneck {
@@ -39,9 +37,6 @@ impl IsFact for Bottleneck {
             Bottleneck::Service(node) => node.fact(),
             Bottleneck::StoreRequests => {
                 Fact::Text("the object store (`store.objects.requests`)".into())
-            }
-            Bottleneck::StateTransfer => {
-                Fact::Text("the transfer of state (`store.packet`, `network.latency`)".into())
             }
         }
     }

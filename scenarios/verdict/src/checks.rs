@@ -42,6 +42,8 @@ pub enum CheckKind {
     Cluster,
     /// The thresholds of the scenario.
     Thresholds,
+    /// Skipped time or a branch equals the run without that shortcut.
+    Twin,
 }
 
 /// A check, and whether it ran. Failures of checks that ran are in the verdict.
@@ -55,34 +57,16 @@ pub struct CheckFacts {
 }
 
 named! {
-    /// The reason why a check did not run.
+    /// The reason why a check did not run. One that the job does not promise is not listed at all.
     Skipped:
-    /// The guarantee of the scenario does not include the check.
-    NotClaimed { guarantee: Name }: "{guarantee} does not promise it",
-    /// The recovery mechanism repeats or loses effects by design.
-    NoOracle:
-        "the oracle needs exactly-once processing, which this kind of recovery does not give",
-    /// With changelogs, state is not observed.
-    StateNotObserved:
-        "state in changelogs is checked only through the outputs that it leads to",
     /// The oracle for changelogs cannot repeat what the job did.
     NotRepeated:
         "with changelogs the oracle cannot repeat timers, clocks, random numbers or custom \
         groupings",
-    /// Only runs with exactly-once checkpoints are evaluated in another order.
-    NeedsCheckpoints: "it needs exactly-once checkpoints or micro-batches",
-    /// The oracle cannot know what to expect after a violation.
-    AfterViolation: "the oracle stopped at the first violation",
-    /// Faults destroyed checkpoints.
-    CheckpointsLost: "faults destroyed every checkpoint",
     /// The job ended early, or did not finish.
     Unfinished: "the job did not process its whole input",
-    /// The run ended with a panic or at a limit, before the final checks.
-    CutShort: "the run was cut short, and checked only up to there",
-    /// The verdict was decided without the check.
+    /// A finding has ended the check, and the verdict names it. No run that holds has this reason.
     AlreadyDecided: "the run is broken or not judged",
-    /// The input is endless, so the final watermark never arrives.
-    Endless: "the input is endless, so some results still wait for event time",
     /// After a restart without event time, bolts cannot tell which records are late.
     EventTimeLost:
         "event time began anew after a restart (`checkpoint.event-time`), so late records may \
@@ -123,8 +107,6 @@ named! {
         "the inputs behind the state that {bolt} restored for the key {key} are unknown",
     /// The metric of a threshold was never measured.
     NoSample: "the run has no sample of it",
-    /// A checker of the cluster could not reach a decision.
-    Undecided: "the operations on a register have too many possible orders",
 }
 
 named! {
@@ -135,27 +117,34 @@ named! {
         "{sink} published nothing from {records:record}",
     /// A remark on the child processes of a component.
     Program { component: Name, note: UserText }: "{component}: {note}",
-    /// The output of a Java job's own sink was not seen, or has repeated rows.
-    GuaranteeEndsAtSink { sink: Name, why: UserText }: "{sink}: {why}",
-    /// A Java job has run with safer settings than its own.
-    SettingAssumed { condition: UserText }:
-        "on Flink the guarantee holds only if {condition}",
     /// A job takes no checkpoints. Its input ends, or the user allows it.
     NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
     /// Transactions of tasks with changelogs have timed out.
     TransactionsExpired { count: u64, timeout: Span }:
         "{count:transaction} outlasted `sink.transaction-timeout` ({timeout}), so tasks dropped \
         their state and restored it from the changelog",
+    /// A job with Flink's profile stalls under a lasting fault that heartbeats do not reveal.
+    FlinkKeepsWorker { left: u64 }:
+        "Flink stalls here, too, with {left:worker} left: it deploys to a faulty machine again \
+        until that is taken offline, because only batch jobs have a blocklist (FLIP-224)",
+    /// The same with Storm's profile.
+    StormKeepsWorker { left: u64 }:
+        "Storm stalls here, too, with {left:worker} left: its `BlacklistScheduler` avoids lost \
+        supervisors and slots, but no worker that still sends heartbeats",
+    /// A job with Flink's profile has continued on fewer workers.
+    FlinkLacksSlots { left: u64, needed: u64 }:
+        "Flink's default scheduler stalls on {left} of {needed:worker}, unless they have free \
+        slots or new ones start; its adaptive scheduler continues (FLIP-160)",
+    /// A sink has neither committed nor aborted the transactions of a failed attempt.
+    TransactionsLeft { sink: Name, count: u64 }:
+        "{sink} leaves {count:prepared transaction} of failed attempts open, which can hold locks \
+        or block readers; abort them when a task recovers",
     /// The script has the shape of a known defect of Flink.
     FlinkDefect { place: Name, defect: UserText }: "{place}: {defect}",
     /// The child of a spout has emitted all its tuples before the first fault.
     SpoutRanDry { spout: Name, tuples: u64 }:
         "{spout} had only {tuples:tuple}, all before the first fault: set `words.count` of its \
          input to {tuples}, or raise `topology.storm.idle-calls` if it only pauses",
-    /// A sink differs from the run without faults, as `topology.storm.tolerate` allows.
-    RowsTolerated { sink: Name, lost: u64, changed: u64, repeated: u64, cause: Option<UserText> }:
-        "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
-         without faults{cause:: *|}",
     /// The job has finished, but its backlog grew until the end of its input.
     FallsBehind { job: Name, most: u64, arrive: u64 }:
         "the latency of {job} grows as long as input arrives: even without faults it manages \
@@ -192,10 +181,6 @@ named! {
     UnusedTimes { table: Name, records: u64 }:
         "no time passes for {records:record} of {table} with a placeholder or a time far out of \
         order, so state may not expire; sort the file by time, oldest first",
-    /// `ignore-parse-errors` hides mistakes in the file of a table.
-    ParseErrorsIgnored { table: Name, dropped: u64, damaged: u64, error: UserText }:
-        "`ignore-parse-errors` of table {table} drops {dropped:record} and puts nulls into \
-        {damaged:record}; in the first, {error}",
     /// The file of a table has values for a metadata column, which gets others.
     MetadataIgnored { table: Name, column: Name, place: Name }:
         "metadata column `{column}` of table {table} does not get the values in {place}: a line \
@@ -280,7 +265,6 @@ impl Warning {
     pub fn in_topology(mut self, topology: &str) -> Warning {
         if let Warning::NothingPublished { sink: name, .. }
         | Warning::NothingToLookUp { bolt: name, .. }
-        | Warning::ParseErrorsIgnored { table: name, .. }
         | Warning::MetadataIgnored { table: name, .. }
         | Warning::RowsAfterCommit { sink: name, .. }
         | Warning::PartitionCommitFails { sink: name, .. }

@@ -29,7 +29,7 @@ mod raft;
 pub use cluster::ClusterFinding;
 pub use facts::{
     ElementKind, LogEntry, MissingStep, OrderViolation, OutputRow, RegisterCall, SinkWrite,
-    StateRow, StreamElement, TupleId,
+    StateRow, StreamElement, TupleId, WrongRows,
 };
 pub use invariant::Invariant;
 pub use raft::RaftFinding;
@@ -376,20 +376,20 @@ findings! {
         `commutative_outputs`",
     /// The table built from a sink's changes differs from the reference computed from the whole
     /// input.
-    TableDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> }:
+    TableDiffers { component: ComponentId, rows: u64, example: WrongRows }:
         "the changes that {component} published make another table than the whole input at once: \
-        {rows:row} wrong, such as {example|one too many}",
+        {rows:row} wrong{example:, e.g. *|}",
     /// The table of a script on Flink differs from its reference.
     FlinkDiffers {
         component: ComponentId, version: Name, reference: Name, rows: u64,
-        example: Option<OutputRow>
+        example: WrongRows
     }:
-        "Flink {version} gives {component} another table than {reference}: {rows:row} wrong, such \
-        as {example|one too many}",
+        "Flink {version} gives {component} another table than {reference}: {rows:row} wrong\
+        {example:, e.g. *|}",
     /// The control run of a query differs from its meaning.
-    PlanDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> }:
+    PlanDiffers { component: ComponentId, rows: u64, example: WrongRows }:
         "without expiry, late rows and faults, {component} gets another table than its query \
-        means: {rows:row} wrong, such as {example|one too many}. This is a defect of Stormglass: \
+        means: {rows:row} wrong{example:, e.g. *|}. This is a defect of Stormglass: \
         please report it",
 
     [OperatorEqualsSpecification]
@@ -415,6 +415,20 @@ findings! {
     RehearsalDiffers { seed: u64 }:
         "a job is not deterministic: two runs of seed {seed} differ; look for the system's clock, \
         random numbers, a `HashMap` or a global variable in its code",
+
+    [EqualsTwin]
+    /// A drained job has not ended its event time.
+    DrainIncomplete { component: ComponentId }:
+        "the drained job has stopped before the final watermark reached the bolts before \
+        {component}; a job whose input ends there also publishes the rows that still wait",
+    /// The last execution or output before a skip is not at the time that it has without skips.
+    SkipDiffers { until: Span, worked: Span, twin_worked: Span }:
+        "the run skips quiet time until {until}, and its last step or row was at {worked}; with \
+        `phases.skip-quiet = false` it is at {twin_worked}",
+    /// The branch for the recovery time has another digest than the job without faults.
+    BranchDiffers { branched: Span }:
+        "the copy of the run that continues without faults from {branched} differs from a run that \
+        never had any",
 
     [LegalOrder]
     /// A task executed an input before it had restored its state.
@@ -661,7 +675,7 @@ findings! {
     RowsDamaged { sink: Name, lost: u64, changed: u64, repeated: u64, missing: Option<UserText>,
         extra: Option<UserText>, cause: Option<UserText> }:
         "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
-         without faults{cause:: *|}{missing:. Missing: *|}{extra:. Surplus: *|}",
+         without faults{cause:: *|}{missing:. For example: *|}",
     /// A child process has ended or broken the protocol, which it does not without faults.
     ProgramFailed { component: ComponentId, error: UserText, output: UserText }:
         "{component} fails only with faults: {error}",
@@ -672,11 +686,18 @@ findings! {
 
     [Hazard]
     /// The table of a sink differs from the meaning of its query, for a cause in Flink's design.
-    HazardOccurred { hazard: Name, component: ComponentId, rows: u64, example: Option<OutputRow>,
+    HazardOccurred { hazard: Name, component: ComponentId, rows: u64, example: WrongRows,
         cause: UserText }:
-        "{hazard}: {component} ends with {rows:row} wrong, such as {example|one too many}. {cause}",
+        "{hazard}: {component} ends with {rows:row} wrong{example:, e.g. *|}. {cause}",
+    /// A named rule has lost, altered or repeated data, and nothing accepts that.
+    FateRefused { rule: Name, count: u64, effect: Name, place: Name, detail: Option<UserText> }:
+        "{count} {effect} in {place}{detail:: *|}. `--allow {rule}` accepts that, and `--allow \
+        {rule}=N` up to a count or share",
     /// A job takes no checkpoints, and needs them.
     NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
+    /// The new job of an upgrade cannot restore the savepoint.
+    UpgradeRefused { effect: Name, owner: Name, reason: Name }:
+        "the upgrade is {effect} because of `{owner}`: {reason}",
     /// The new job of an upgrade starts without an error, and with wrong state.
     UpgradeHarmed { effect: Name, owner: Name, state: Name }:
         "`{state}` of {owner} is {effect} after the upgrade",

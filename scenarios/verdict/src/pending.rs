@@ -31,6 +31,8 @@ pub enum Pending {
     RecordsGone { next: Root, records: u64 },
     /// A component fails on the same record every time.
     RecordFails { root: Root, component: ComponentId, times: u64 },
+    /// The stop of the job for an upgrade.
+    Stop,
 }
 
 /// Service processes that exit repeatedly without an injected fault.
@@ -70,9 +72,16 @@ pub enum StalledActivity {
     Tasks,
 }
 
-/// Reason why checkpoints do not complete.
+/// Reason why a job does not advance.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
+    /// The operator has deactivated the topology.
+    Inactive,
+    /// Watermark alignment makes a partition wait for one that gets no more records.
+    Alignment {
+        partition: Partition,
+        by: Partition,
+    },
     Aborted {
         times: u64,
         reason: AbortReason,

@@ -3,13 +3,13 @@
 use std::ops::Deref;
 
 use stormglass_api::topology::Topology;
-use stormglass_format::budget::Name;
 use stormglass_format::scenario::Guarantee;
 use stormglass_sim::time::Instant;
 
 use crate::checks::{CheckFacts, CheckKind, Skipped};
 use crate::expectations::Expectations;
 use crate::finding::{Finding, Subject, Violation, Witness};
+use crate::pending::Pending;
 
 /// The first violation of each invariant, in the order of discovery.
 #[derive(Clone, Debug, Default)]
@@ -55,20 +55,28 @@ impl Findings {
     pub fn record_check(&mut self, check: CheckKind, result: Result<(), Skipped>) {
         self.checks.push(CheckFacts::new(check, result));
     }
-    /// Records the loss and duplicate checks, as skipped if the guarantee does not require them.
+    /// Records the loss and duplicate checks that the guarantee promises.
     pub fn record_guarantee_checks(&mut self, guarantee: Guarantee) {
-        let unless = |weaker| match guarantee == weaker {
-            true => Err(Skipped::NotClaimed { guarantee: Name(guarantee.name().to_string()) }),
-            false => Ok(()),
-        };
-        self.record_check(CheckKind::NoLoss, unless(Guarantee::AtMostOnce));
-        self.record_check(CheckKind::NoDuplicate, unless(Guarantee::AtLeastOnce));
+        if guarantee != Guarantee::AtMostOnce {
+            self.record_check(CheckKind::NoLoss, Ok(()));
+        }
+        if guarantee != Guarantee::AtLeastOnce {
+            self.record_check(CheckKind::NoDuplicate, Ok(()));
+        }
     }
     /// Records the order-independence check, if the topology is declared commutative.
     pub fn record_order_check(&mut self, topology: &Topology, result: Result<(), Skipped>) {
         if topology.is_commutative() || topology.has_commutative_outputs() {
             self.record_check(CheckKind::AnyOrder, result);
         }
+    }
+    /// Records a loss in place of its symptom: that the job waits for the lost outputs.
+    pub fn raise_loss(&mut self, loss: Violation) {
+        self.violations.retain(|known| {
+            !matches!(&known.finding, Finding::Unfinished { what }
+                if matches!(what.pending, Pending::Outputs { .. }))
+        });
+        self.raise(loss);
     }
     pub fn violations(&self) -> &[Violation] {
         &self.violations

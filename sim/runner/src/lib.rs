@@ -10,7 +10,7 @@
 //! - [`failure`] shrinks and forks a failed run, selects its causes, and finds hidden randomness.
 //! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the search for a
 //!   smaller input ([`shrink`]), the [`likelihood`] of a failure over time, its [`signature`], the
-//!   [`case_header`] of a saved run, and quiet [`panics`].
+//!   [`case_header`] of a saved run, the [`verdict`], and quiet [`panics`].
 
 // The lint cannot be allowed for a smaller scope than the crate.
 #![expect(clippy::disallowed_macros, reason = "`panics` keeps a message per thread, and prints")]
@@ -33,3 +33,4 @@ pub mod signature;
 pub mod system;
 pub mod trace;
 pub mod trial;
+pub mod verdict;

@@ -8,6 +8,7 @@ use stormglass_sim::time::{Instant, Span};
 use crate::case::ProtocolCase;
 use crate::signature::Signature;
 use crate::trace::Journal;
+use crate::verdict::Verdict;
 
 #[derive(Clone, Debug)]
 pub struct ProtocolOutcome {
@@ -34,7 +35,13 @@ pub struct ProtocolOutcome {
 impl ProtocolOutcome {
     /// Whether an operation completed, and all checks passed.
     pub fn holds(&self) -> bool {
-        self.failure.is_none() && !self.is_undecided && self.counts.operations > 0
+        self.verdict() == Verdict::Holds
+    }
+
+    pub fn verdict(&self) -> Verdict {
+        let is_in_doubt = self.is_undecided || self.counts.operations == 0;
+        let failures = self.failure.iter().map(|_| Verdict::Broken);
+        Verdict::of(failures.chain(is_in_doubt.then_some(Verdict::CouldNotJudge)))
     }
 
     pub fn signature(&self) -> Option<Signature> {

@@ -102,6 +102,10 @@ impl Card {
         is_transferring && self.throttles.iter().all(|t| t.until <= now)
     }
 
+    pub(crate) fn speed_up(&mut self, factor: u64) {
+        self.base_speed = self.base_speed.map(|speed| speed.saturating_mul(factor));
+    }
+
     /// Drops all queued transfers.
     pub(crate) fn clear(&mut self) {
         self.outbound = Direction::default();

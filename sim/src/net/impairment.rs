@@ -185,7 +185,6 @@ impl Net {
             if !retransmit {
                 break;
             }
-            self.retransmissions.record(link.from, link.to, sent_at..sent_at + timeout);
             time += timeout;
             sent_at += timeout;
             timeout = timeout + timeout;

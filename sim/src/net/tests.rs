@@ -89,45 +89,11 @@ fn a_packet_takes_longer_from_one_zone_to_another() {
     net.zones = vec![1, 1, 2];
     for (to, longer) in [(1, 0), (2, 1_000)] {
         let link = net.link(MachineId(0), MachineId(to), &rng);
-        let times = [
-            net.sample_datagram(link).first.expect("nothing is lost"),
-            net.sample_segment(link, Instant::ZERO),
-        ];
+        let times =
+            [net.sample_datagram(link).first.expect("nothing is lost"), net.sample_segment(link)];
         assert!(
             times.iter().all(|time| (longer + 10..=longer + 20).contains(&time.0)),
             "{times:?}"
         );
     }
-}
-
-#[test]
-fn the_recorded_delay_of_a_segment_is_its_extra_latency() {
-    let spec = NetworkSpec { loss_ppm: 500_000, ..NetworkSpec::uniform(Span(10), Span(10)) };
-    let (mut net, a, b) = (Net::new(spec), MachineId(0), MachineId(1));
-    let link = net.link(a, b, &RngRoot::new(1));
-    let mut now = Instant::ZERO;
-    for _ in 0..50 {
-        let latency = net.sample_segment(link, now);
-        assert_eq!(net.retransmissions.delay(&[a], &[b], now..Instant::FAR, 1) + Span(10), latency);
-        now += latency;
-    }
-}
-
-#[test]
-fn retransmissions_count_once_and_only_on_the_given_links_and_period() {
-    let [a, b, c] = [0, 1, 2].map(MachineId);
-    let at = |nanos| Instant::ZERO + Span(nanos);
-    let mut record = Retransmissions::default();
-    for (start, end) in [(90, 120), (0, 30), (20, 40), (22, 25), (0, 5), (110, 130)] {
-        record.record(a, b, at(start)..at(end));
-    }
-    record.record(a, c, at(0)..at(100));
-    assert_eq!(record.delay(&[b], &[a], at(10)..at(100), 1), Span(40));
-}
-
-#[test]
-fn endless_losses_of_other_messages_delay_an_exchange_only_by_its_own_length() {
-    let ([a, b], mut record) = ([0, 1].map(MachineId), Retransmissions::default());
-    (0..1_000).for_each(|start| record.record(a, b, Instant(start)..Instant(start + 10)));
-    assert_eq!(record.delay(&[a], &[b], Instant(0)..Instant(1_000), 3), Span(60));
 }

@@ -216,7 +216,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         }
         let node = &self.kernel.nodes[self.owner.slot as usize];
         let busy = node.lanes.get(usize::from(lane.0)).map_or(Instant::ZERO, |l| l.busy_until);
-        let from = self.effect_time.max(busy);
+        let (from, duration) = (self.effect_time.max(busy), self.work_time(duration));
         let end =
             self.kernel.machine(self.me.machine).schedule_work(from.since(busy), from, duration);
         self.occupy(lane, end);
@@ -224,7 +224,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
 
     fn sleep(&mut self, lane: Lane, duration: Span) {
         if !self.stopped {
-            self.occupy(lane, self.effect_time + duration);
+            self.occupy(lane, self.effect_time + self.work_time(duration));
         }
     }
 
@@ -319,6 +319,10 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         if !self.stopped {
             self.watcher.on_call(self.stamp(), call);
         }
+    }
+
+    fn speed(&self) -> u64 {
+        self.kernel.speed
     }
 
     fn is_audited(&self) -> bool {

@@ -221,6 +221,8 @@ pub(crate) struct Kernel<P: Process> {
     /// Time and event count at the last check that found that time had advanced.
     pub(crate) last_advance: (Instant, u64),
     pub(crate) meter: WorkMeter,
+    /// Factor by which work is faster than processes state.
+    pub(crate) speed: u64,
 }
 
 const MAX_EVENTS_PER_INSTANT: u64 = 1_000_000;

@@ -228,7 +228,7 @@ impl<P: Process> Kernel<P> {
                 (departs, spread) = self.card_send(from, departs, held.bytes);
             }
             let link = self.net.link(from, to, &self.rng);
-            let time = self.net.sample_segment(link, departs);
+            let time = self.net.sample_segment(link);
             if self.net.may_be_impaired(departs) {
                 self.impaired_latency(link, departs, &mut held)
             } else {

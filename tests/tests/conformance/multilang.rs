@@ -338,8 +338,9 @@ pub(crate) fn run(case: &Json) -> Outcome {
     };
     let is_old = text(&case["system"]).contains("2.5.0");
     let source = folder.path().join("case.toml").display().to_string();
-    let scenario =
-        Scenario::parse(&scenario(case, is_old), &source).unwrap_or_else(|error| panic!("{error}"));
+    // Some recorded spouts give up on a failed tuple, also in the real Storm.
+    let toml = format!("allow-hazards = ['failed-tuples']\n{}", scenario(case, is_old));
+    let scenario = Scenario::parse(&toml, &source).unwrap_or_else(|error| panic!("{error}"));
     CASE.set(case.clone());
     EVENTS.take();
     let registry = Registry::default().with("case", java_side).with_programs(Programs::allowed());
@@ -347,13 +348,13 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let mut events = EVENTS.take();
     // Ticks never end, so the run counts only as far as the recording goes.
     events.retain(|event| event["tick"].as_u64() <= recorded_ticks(case));
-    match &outcome.verdict {
+    match outcome.unjudged() {
         _ if outcome.program_failure().is_some() => events.push(json!({ "event": "workerExit" })),
-        Verdict::CouldNotJudge(unjudged) if matches!(unjudged.why, Why::NotRepeatable { .. }) => {
+        Some(unjudged) if matches!(unjudged.why, Why::NotRepeatable { .. }) => {
             return Outcome::DiffersByDesign("a child with a timer is named as not repeatable");
         }
-        Verdict::Holds => {}
-        other => return Outcome::Differs(format!("  {other:?}")),
+        _ if outcome.verdict == Verdict::Holds => {}
+        _ => return Outcome::Differs(format!("  {:?}", outcome.findings)),
     }
     let [mut recorded, mut got] =
         [items(&case["events"]), &events].map(|events| comparable_events(case, events));

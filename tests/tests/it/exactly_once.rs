@@ -4,7 +4,7 @@ use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{FaultSpec, Scenario};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
+use stormglass_scenarios::outcome::{Cause, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
@@ -247,12 +247,12 @@ mod own {
     #[test]
     fn a_bolt_that_always_gives_up_makes_no_progress() {
         let outcome = run_picky(|| picky(false, 1));
-        let Verdict::CouldNotJudge(unjudged) = &outcome.verdict else {
-            panic!("{:#?}", outcome.verdict)
-        };
+        let Some(unjudged) = outcome.unjudged() else { panic!("{:#?}", outcome.findings) };
         // No engine can get past a record that always fails, so the verdict names the record.
         assert_eq!(unjudged.cause, Cause::JobFailed);
-        let Why::RecordFails { root, .. } = unjudged.why else { panic!("{unjudged:?}") };
+        let Some((root, _)) = outcome.code_failure().unwrap().record else {
+            panic!("{unjudged:?}")
+        };
         assert_eq!(outcome.errors[0].record, root.to_string());
         assert_eq!(outcome.errors.len(), 1, "the first failure ends the run");
         assert_eq!(outcome.published["publish"], 0);
@@ -261,7 +261,7 @@ mod own {
     #[test]
     fn a_panic_names_component_record_and_seed() {
         let outcome = run_picky(|| picky(true, 700));
-        let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+        let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
         assert_eq!(violation.invariant(), Invariant::NoPanic);
         assert_eq!(violation.subject, Subject::Component(Name("picky".to_string())));
         let Finding::Panicked { message, seed: 21, executing: Some(_), .. } = &violation.finding

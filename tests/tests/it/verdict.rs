@@ -14,7 +14,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::results::DeviationCause;
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Why};
+use stormglass_scenarios::outcome::{Cause, CodeFailure, RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_sql_operators::bugs::{FIRST_ROW_BY_ARRIVAL, RANK_FORGETS_OTHERS};
@@ -27,11 +27,13 @@ use stormglass_verdict::finding::Finding;
 pub(crate) mod any_order;
 pub(crate) mod assertions;
 pub(crate) mod bad_input;
+pub(crate) mod decision;
 pub(crate) mod fuzz;
-pub(crate) mod limits;
+mod limits;
 pub(crate) mod repeatable;
 pub(crate) mod reported;
 pub(crate) mod rows;
+pub(crate) mod twins;
 
 const EXACTLY_ONCE: [&[&str]; 5] = [
     &[],
@@ -60,10 +62,11 @@ fn setup(text: &str, file: &str, settings: &[&str], registry: &Registry, seed: u
     Setup::new(&scenario, registry, &load, seed).unwrap_or_else(|problem| panic!("{problem}"))
 }
 
-/// Sets up a query over these records. `more` is appended to the scenario.
+/// Sets up a query over records that may be lost on purpose. `more` is appended to the scenario.
 fn query(sql: &str, records: &str, settings: &[&str], more: &str, seed: u64) -> Setup {
     let text = format!(
         "name = \"q\"\ninput = {{ rate = \"20/s\", partitions = 1, csv.file = \"in.csv\" }}\n\
+         allow-hazards = ['dead-letters', 'late-rows', 'lost-state']\n\
          topology.name = \"q\"\ntopology.sql = \"\"\"{sql}\n\"\"\"\n{more}"
     );
     setup(&text, &format!("header\n{records}"), settings, &Registry::default(), seed)
@@ -78,7 +81,7 @@ fn job(topology: fn() -> TopologyBuilder, records: &str, settings: &[&str]) -> R
 }
 
 fn unjudged_reason(outcome: &RunOutcome) -> &Why {
-    &outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.verdict)).why
+    &outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.findings)).why
 }
 
 #[test]
@@ -110,7 +113,7 @@ fn a_wrong_table_is_found_under_every_mechanism() {
         let outcome = setup.run();
         let found = Vec::from_iter(outcome.violations().iter().map(|it| it.finding.name()));
         let differs = found.contains(&"operator-differs") && found.contains(&"table-differs");
-        assert!(differs, "{settings:?}: {:?}", outcome.verdict);
+        assert!(differs, "{settings:?}: {:?}", outcome.findings);
     }
 }
 
@@ -336,7 +339,7 @@ fn a_watermark_that_stands_still_is_named() {
     for settings in mechanisms() {
         let outcome = setup(text, file, settings, &Registry::default(), 0).run();
         assert_holds(&outcome);
-        assert_eq!(outcome.results[0].gap, Some(Skipped::Endless));
+        assert!(outcome.results[0].open_cells > 0);
         let [Warning::NothingPublished { .. }, Warning::WatermarkStands { spout, newest, .. }] =
             &outcome.warnings[..]
         else {
@@ -396,9 +399,12 @@ fn a_record_that_cannot_be_used_ends_the_run_at_once() {
             (job(views, "1\nnever\n", settings), "never", "no event time"),
         ];
         for (outcome, record, reason) in table {
-            let Why::RecordFails { offset: 1, text, error, .. } = unjudged_reason(&outcome) else {
-                panic!("{settings:?}: {:?}", outcome.verdict)
+            let Some(CodeFailure { record: Some((root, text)), error, .. }) =
+                outcome.code_failure()
+            else {
+                panic!("{settings:?}: {:?}", outcome.findings)
             };
+            assert_eq!(root.offset(), 1);
             assert!(text.0 == record && error.0.contains(reason), "{text}: {error}");
             assert_eq!(outcome.errors[0].times, 1, "{settings:?}");
         }
@@ -413,8 +419,8 @@ fn an_error_that_needs_state_is_reported_as_it_is() {
     let records = "1,2026-01-01 00:00:00\n2,2026-01-01 00:00:01\n";
     for settings in EXACTLY_ONCE {
         let outcome = query(sql, records, settings, "", 0).run();
-        let Why::BoltFails { error, .. } = unjudged_reason(&outcome) else {
-            panic!("{:?}", outcome.verdict)
+        let Some(CodeFailure { record: None, error, .. }) = outcome.code_failure() else {
+            panic!("{:?}", outcome.findings)
         };
         assert!(error.0.contains("zero"), "{error}");
         assert_eq!(outcome.unjudged().map(|unjudged| unjudged.cause), Some(Cause::JobFailed));
@@ -457,7 +463,7 @@ fn a_large_run_finds_the_rows_behind_a_wrong_checksum() {
     let outcome = job(audited, &"1\n".repeat(10_000), &["input.rate=5k/s"]);
     let finding = &outcome.violations()[0].finding;
     assert!(
-        matches!(finding, Finding::TableDiffers { rows: 1, example: Some(_), .. }),
+        matches!(finding, Finding::TableDiffers { rows: 1, example, .. } if !example.0.is_empty()),
         "{finding:?}"
     );
 }
@@ -475,7 +481,7 @@ fn a_check_of_the_user_passes_differs_abstains_or_panics() {
         assert_holds(&abstains);
         assert!(!abstains.checked(CheckKind::WholeInput));
         let Finding::CheckPanicked { message, .. } = &panics.violations()[0].finding else {
-            panic!("{:?}", panics.verdict)
+            panic!("{:?}", panics.findings)
         };
         assert_eq!(message.0, "the books do not balance");
     }
@@ -536,7 +542,7 @@ fn a_submitted_topology_has_its_warnings_and_results_listed() {
         false => Ok(InputFile::from_text(include_str!("../../cases/stuck-watermark.csv"))),
     };
     let outcome = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap().run();
-    assert_eq!(outcome.results[0].gap, Some(Skipped::Endless));
+    assert!(outcome.results[0].open_cells > 0);
     let sink = Name("stuck-watermark/publish".into());
     assert_eq!(outcome.warnings[0], Warning::NothingPublished { sink, records: 2 });
 }

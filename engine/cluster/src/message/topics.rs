@@ -26,9 +26,10 @@ pub struct TaskTransaction {
     pub emitted: Vec<Arc<Data>>,
     /// Output to publish, if the task is a sink.
     pub records: TransactionRecords,
-    /// Incremental snapshot of the changed state. Counts with its actual size: if one key stands
-    /// for many, only one of them has changed.
+    /// Incremental snapshot of the changed state.
     pub changes: Snapshot,
+    /// Size of the changes on links and disks.
+    pub changed_bytes: u64,
     /// Mean logical size in bytes of a key during a restore, if it differs from the actual size.
     pub key_weight: Option<u64>,
 }
@@ -86,13 +87,15 @@ pub enum ChangelogRequest {
 
 impl MessageBody for ChangelogRequest {
     fn size(&self) -> u64 {
-        24 + if let ChangelogRequest::Commit(transaction) = self { transaction.size() } else { 0 }
+        let ChangelogRequest::Commit(transaction) = self else { return 24 };
+        24 + transaction.size() - transaction.bytes_in_packets()
     }
 }
 
 impl MessageBody for TopicRead {
     fn size(&self) -> u64 {
-        let missed = self.missed.iter().map(|update| update.changes.changed_size());
+        let missed =
+            self.missed.iter().map(|update| update.changed_bytes - update.bytes_in_packets());
         let batches = self.batches.iter().map(|data| data.batch.size());
         24 + self.chunk_size + missed.chain(batches).sum::<u64>()
     }
@@ -128,10 +131,31 @@ pub struct TopicState {
     pub snapshot: Snapshot,
 }
 
+/// Bytes of changes that travel ahead of their transaction. One large message would occupy a link
+/// for so long that heartbeats time out.
+#[derive(Debug, Encode)]
+pub struct ChangePacket(u64);
+
+impl MessageBody for ChangePacket {
+    fn size(&self) -> u64 {
+        self.0
+    }
+}
+
 impl TaskTransaction {
-    /// Size on the wire in bytes.
+    fn bytes_in_packets(&self) -> u64 {
+        self.changed_bytes - self.changed_bytes % STATE_CHUNK_SIZE
+    }
+
+    /// Returns the packets that must precede each message with this transaction.
+    pub fn packets(&self, file_packet: u64) -> impl Iterator<Item = ChangePacket> {
+        let (bytes, size) = (self.bytes_in_packets(), file_packet.max(STATE_CHUNK_SIZE));
+        (0..bytes.div_ceil(size)).map(move |index| ChangePacket(size.min(bytes - index * size)))
+    }
+
+    /// Size in bytes, including the packets.
     pub fn size(&self) -> u64 {
         let emitted: u64 = self.emitted.iter().map(|data| data.batch.size()).sum();
-        emitted + self.records.value_bytes + self.changes.changed_size()
+        emitted + self.records.value_bytes + self.changed_bytes
     }
 }

@@ -30,14 +30,14 @@ impl Default for Changelog {
 
 impl Changelog {
     pub fn new(state: Snapshot, key_weight: Option<u64>) -> Self {
-        let base_bytes = encoded_size(&state);
+        let base_bytes = state.encoded_size();
         Changelog { snapshots: alloc::vec![state], base_bytes, increment_bytes: 0, key_weight }
     }
 
     /// Appends an increment, and updates `key_weight` if one is given.
     pub fn add(&mut self, changes: &Snapshot, key_weight: Option<u64>) {
         self.key_weight = key_weight.or(self.key_weight);
-        self.increment_bytes += changes.changed_size();
+        self.increment_bytes += changes.encoded_size();
         self.snapshots.push(changes.clone());
         if self.snapshots.len() > COMPACTION_THRESHOLD && self.increment_bytes > 4 * self.base_bytes
         {
@@ -63,9 +63,4 @@ impl Changelog {
         }
         *self = Changelog::new(state, self.key_weight);
     }
-}
-
-/// Returns the encoded, not the logical, size of a full state in bytes.
-fn encoded_size(state: &Snapshot) -> u64 {
-    state.groups.iter().map(|group| group.data.bytes().len() as u64).sum()
 }

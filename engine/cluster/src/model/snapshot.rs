@@ -64,8 +64,13 @@ impl Snapshot {
         self.increment.as_ref().map_or_else(|| groups.sum(), |increment| increment.size) + operator
     }
 
-    /// Returns the encoded size in bytes of the state in this snapshot, excluding base files.
+    /// Returns the logical size in bytes of the state in this snapshot, excluding base files.
     pub fn changed_size(&self) -> u64 {
+        self.payloads().map(Payload::size).sum()
+    }
+
+    /// Like [`Snapshot::changed_size`], but without declared sizes.
+    pub fn encoded_size(&self) -> u64 {
         self.payloads().map(|data| data.bytes().len() as u64).sum()
     }
 

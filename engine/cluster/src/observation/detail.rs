@@ -92,10 +92,6 @@ pub enum Detail {
     LocalStateDropped { task: TaskId },
     /// Tasks have lost a connection that only a new generation can replace.
     TasksDisconnected { generation: Generation },
-    /// A task cannot read its state, and reports that like a lost connection.
-    StateUnreadable { generation: Generation },
-    /// A spared task has stopped, because a service has refused its region as stale.
-    SparedTaskLost { generation: Generation, task: TaskId },
     /// The leader wants a checkpoint at once, because it is about to move tasks.
     CheckpointRequested,
     /// The leader has received a report on the initial backlog.

@@ -83,6 +83,7 @@ pub enum Fact {
     Duration(Span),
     EventTime(i64),
     Task(TaskId),
+    Generation(Generation),
     Component(ComponentId),
     Partition(Partition),
     Record(Root),
@@ -114,7 +115,7 @@ facts! {
     Sender: "task", |from| from.task().map_or_else(|| Fact::Text(from.to_string()), Fact::Task);
     ComponentId: "component", |component| Fact::Component(*component);
     NodeId: "process", |node| Fact::Processes([*node].into());
-    Generation: "generation", |id| Fact::Id(id.0.into(), id.to_string());
+    Generation: "generation", |id| Fact::Generation(*id);
     Attempt: "attempt", |id| Fact::Id(id.0.into(), id.to_string());
     CheckpointId: "checkpoint", |id| Fact::Id(id.0.into(), id.to_string());
     Txid: "transaction", |id| Fact::Id(id.0.into(), id.to_string());

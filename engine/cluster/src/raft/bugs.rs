@@ -44,4 +44,6 @@ stormglass_api::planted_bugs! {
         "a leader serves reads by its lease while it transfers leadership",
     RAFT_TRANSFER_NEVER_ENDS = "raft-transfer-never-ends" from "hashicorp/raft#696":
         "a leader whose transfer has failed never accepts proposals again",
+    RAFT_PREVIOUS_TERM_UNCHECKED = "raft-previous-term-unchecked" from "dissertation 3.5":
+        "a follower appends entries after one of an older term than the leader has there",
 }

@@ -161,7 +161,12 @@ impl Raft {
             let reply = MessageKind::AppendReply { matched: base };
             return self.send_when_durable(base, from, reply, out);
         }
-        if prev >= base && self.log.term_at(prev) != Some(prev_term) {
+        let own_term = self.log.term_at(prev);
+        let follows_older = !entries.is_empty() && own_term.is_some_and(|term| term < prev_term);
+        if prev >= base
+            && own_term != Some(prev_term)
+            && !(follows_older && self.bug(bugs::RAFT_PREVIOUS_TERM_UNCHECKED, true, out))
+        {
             let (hint, hint_term) = self.log.last_possible_match(prev, prev_term);
             return self.reply(from, MessageKind::AppendReject { prev, hint, hint_term }, out);
         }

@@ -13,6 +13,7 @@ use stormglass_api::ids::Generation;
 use stormglass_sim::hash::split_mix;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::ColdSort;
+use stormglass_sim::time::Instant;
 
 use crate::message::store::PutPacket;
 use crate::model::files::{FileId, FileRef, Replicas};
@@ -32,7 +33,9 @@ pub struct Upload {
     packet_bytes: u64,
     pipeline: u32,
     /// Stores of the current pipeline; empty while the upload waits for stores.
-    route: Vec<u16>,
+    pub(super) route: Vec<u16>,
+    /// Time of the pipeline's start or of its last acknowledgement.
+    pub(super) active_at: Instant,
     sent: u32,
     acked: u32,
     failed: Replicas,
@@ -57,6 +60,7 @@ impl Upload {
             packet_bytes,
             pipeline: 0,
             route: Vec::new(),
+            active_at: Instant::ZERO,
             sent: 0,
             acked: 0,
             failed: Replicas::default(),

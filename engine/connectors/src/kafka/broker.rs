@@ -150,11 +150,6 @@ impl Broker {
         self.requests.as_ref().is_some_and(|log| log.is_reported && log.state.keeps_all_rows())
     }
 
-    /// Whether this broker has asked for a partition's leader or in-sync set, and has no answer.
-    pub fn awaits_controller(&self) -> bool {
-        self.replicas.as_ref().is_some_and(|replicas| replicas.awaits_controller())
-    }
-
     /// Returns (partition, epoch, broker) for each in-sync replica of the partitions that this
     /// broker leads.
     pub fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {

@@ -7,11 +7,12 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use stormglass_api::component::Record;
 
+use super::endless::{ReleasedRows, released_rows};
 use super::replay::{IDEAL, Replay};
 use super::results::Results;
 use crate::chain::reader_of;
 use crate::cluster::ClusterHost;
-use crate::input;
+use crate::input::{self, InputPartition};
 use crate::local_run::LocalRun;
 use crate::protocol::{HostFailure, SessionMode, SourceRecord, TaskAction};
 use crate::session::Session;
@@ -28,6 +29,7 @@ pub(super) struct Reference {
     stored: Arc<[(i64, SourceRecord)]>,
     session: Session,
     pub(super) results: Results,
+    pub(super) released: Vec<ReleasedRows>,
     traced: OnceLock<Result<Replay, HostFailure>>,
 }
 
@@ -46,11 +48,16 @@ impl Reference {
         if let Some(known) = last().clone().filter(fits) {
             return Ok(known);
         }
-        let session = run_calmly(host)?;
+        let mut run = LocalRun::read_calmly(host, partitions)?;
+        for _ in 0..FINAL_CHECKPOINTS {
+            run.checkpoint()?;
+            run.advance_to(run.now + 1)?;
+        }
+        let session = run.session;
         session.verify()?;
         let results = Results::new(&session, &Vec::from_iter(0..session.turns.len()))?;
-        let reference =
-            Arc::new(Reference { records, stored, session, results, traced: OnceLock::new() });
+        let (released, traced) = (released_rows(host)?, OnceLock::new());
+        let reference = Arc::new(Reference { records, stored, session, results, released, traced });
         *last() = Some(Arc::clone(&reference));
         Ok(reference)
     }
@@ -62,30 +69,33 @@ impl Reference {
     }
 }
 
-fn run_calmly(host: &ClusterHost) -> Result<Session, HostFailure> {
-    let (job, partitions) = (host.session.job(), &host.partitions);
-    let mut run = LocalRun::new(job, SessionMode { is_traced: false, ..IDEAL }, host.epoch);
-    run.start_with(partitions)?;
-    let mut arrivals = Vec::new();
-    for (index, partition) in partitions.iter().enumerate() {
-        let records = (0..).zip(partition.log.records());
-        arrivals.extend(records.map(|(offset, record)| (input::arrival(&record), offset, index)));
-    }
-    arrivals.sort_unstable();
-    let mut stored = host.stored.iter().peekable();
-    for (at, offset, index) in arrivals {
-        run.advance_to(host.epoch + at)?;
-        while let Some((_, record)) = stored.next_if(|(due, _)| *due <= at) {
-            run.call(vec![(run.tasks(0)[0], TaskAction::Store(record.clone()))])?;
+impl LocalRun {
+    /// Starts the job of a host, and reads all records at their times.
+    pub(super) fn read_calmly(
+        host: &ClusterHost,
+        partitions: &[InputPartition],
+    ) -> Result<LocalRun, HostFailure> {
+        let job = host.session.job();
+        let mut run = LocalRun::new(job, SessionMode { is_traced: false, ..IDEAL }, host.epoch);
+        run.start_with(partitions)?;
+        let mut arrivals = Vec::new();
+        for (index, partition) in partitions.iter().enumerate() {
+            let records = (0..).zip(partition.log.records());
+            arrivals
+                .extend(records.map(|(offset, record)| (input::arrival(&record), offset, index)));
         }
-        let partition = &partitions[index];
-        let tasks = run.tasks(partition.chain);
-        let task = tasks[usize::from(reader_of(partition.split.partition, tasks.len() as u16))];
-        run.call(vec![(task, TaskAction::Read(partition.source_record(offset)))])?;
+        arrivals.sort_unstable();
+        let mut stored = host.stored.iter().peekable();
+        for (at, offset, index) in arrivals {
+            run.advance_to(host.epoch + at)?;
+            while let Some((_, record)) = stored.next_if(|(due, _)| *due <= at) {
+                run.call(vec![(run.tasks(0)[0], TaskAction::Store(record.clone()))])?;
+            }
+            let partition = &partitions[index];
+            let tasks = run.tasks(partition.chain);
+            let task = tasks[usize::from(reader_of(partition.split.partition, tasks.len() as u16))];
+            run.call(vec![(task, TaskAction::Read(partition.source_record(offset)))])?;
+        }
+        Ok(run)
     }
-    for _ in 0..FINAL_CHECKPOINTS {
-        run.checkpoint()?;
-        run.advance_to(run.now + 1)?;
-    }
-    Ok(run.session)
 }

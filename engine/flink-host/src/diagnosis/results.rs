@@ -31,6 +31,15 @@ impl Bag {
         rest
     }
 
+    /// Returns the number of copies whose text `other` does not have at all.
+    pub(super) fn foreign_to(&self, other: &Bag) -> i64 {
+        self.0
+            .iter()
+            .filter(|(text, _)| !other.0.contains_key(*text))
+            .map(|(_, copies)| copies)
+            .sum()
+    }
+
     /// Describes the texts that are missing and those that are too many, each with an example.
     pub(super) fn difference_from(&self, expected: &Bag) -> String {
         let parts = [(expected.without(self), "missing"), (self.without(expected), "too many")];

@@ -4,7 +4,7 @@ use stormglass_sim::time::Span;
 
 use super::causes::Evidence;
 use super::replay::OperatorAt;
-use super::{Diagnosis, Mistake, SinkComparison};
+use super::{Diagnosis, Mistake, ReleasedRows, SinkComparison};
 use crate::cluster::ClusterHost;
 use crate::graph::{JobGraph, JobSink};
 use crate::protocol::{HostFailure, SessionMode};
@@ -19,6 +19,18 @@ pub fn failing_transactions(host: &ClusterHost) -> Option<Mistake> {
         let at = OperatorAt { chain: sink.chain, index: sink.operator };
         Some(graph.mistake(at, cause, effect.into()))
     })
+}
+
+/// Returns the mistake of the source in a chain, for whose watermarks the rows of a sink wait.
+pub fn lack_of_watermarks(graph: &JobGraph, chain: usize, released: &ReleasedRows) -> Mistake {
+    let ReleasedRows { sink, rows, all, .. } = released;
+    let cause = "it emits records but no watermark, so event time never passes; give it a \
+                 WatermarkStrategy that emits some";
+    let effect = format!(
+        "Only the end of the sample has released {rows} of the {all} rows of {sink}, and on a \
+         cluster this source has no end"
+    );
+    graph.mistake(OperatorAt { chain, index: 0 }, cause.into(), effect)
 }
 
 fn shared_prefix(graph: &JobGraph, sink: &JobSink) -> Option<(String, &'static str)> {
@@ -56,16 +68,21 @@ impl SinkComparison<'_> {
         &self,
         session: &Session,
         evidence: &Evidence<'_>,
-    ) -> Result<Diagnosis, HostFailure> {
+    ) -> Result<Vec<Diagnosis>, HostFailure> {
+        // A sink without a committer repeats lines also without zombies.
+        let is_usual = |found: &Diagnosis| match found {
+            Diagnosis::Damage(damage) => damage.missing == 0 && !damage.has_committer,
+            _ => matches!(found, Diagnosis::Remark { .. }),
+        };
         let diagnosis = self.judge_files(&self.found.files, evidence);
-        if session.mode.fences_zombies || matches!(diagnosis, Diagnosis::Same(_)) {
+        if session.mode.fences_zombies || diagnosis.iter().all(is_usual) {
             return Ok(diagnosis);
         }
         let mode = SessionMode { fences_zombies: true, ..session.mode };
         let mut fenced = Session::new(session.job(), mode);
         fenced.call_all(&session.calls())?;
         let files = fenced.files()?;
-        if !matches!(self.judge_files(&files, evidence), Diagnosis::Same(_)) {
+        if !self.judge_files(&files, evidence).iter().all(is_usual) {
             return Ok(diagnosis);
         }
         let cause = "an old attempt wrote after its successor had started, as a paused or isolated \
@@ -78,7 +95,7 @@ impl SinkComparison<'_> {
             }
             None => "One of its files is no longer text".into(),
         };
-        Ok(Diagnosis::Mistake(self.graph.mistake(self.operator(), cause.into(), effect)))
+        Ok(vec![Diagnosis::Mistake(self.graph.mistake(self.operator(), cause.into(), effect))])
     }
 }
 

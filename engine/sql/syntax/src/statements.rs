@@ -84,6 +84,8 @@ pub struct ParsedStatement {
     /// Number from 1. The inserts of `EXECUTE STATEMENT SET` share one.
     pub number: usize,
     pub location: TextRange,
+    /// Offset after `EXPLAIN`, `EXECUTE` and `STATEMENT SET BEGIN`.
+    pub own_start: usize,
     pub statement: SqlResult<Statement>,
     pub is_explained: bool,
     pub hints: Vec<Hint>,
@@ -167,6 +169,7 @@ impl Parser<'_> {
             } else if is_in_set || self.at_keyword("BEGIN STATEMENT SET") {
                 open_set.get_or_insert(statements.len());
             }
+            let own_start = self.location().start;
             let statement = self.statement().and_then(|parsed| match self.at_statement_end() {
                 true => Ok(parsed),
                 false => self.trailing_tokens_error(),
@@ -181,6 +184,7 @@ impl Parser<'_> {
             statements.push(ParsedStatement {
                 number,
                 location,
+                own_start,
                 statement,
                 is_explained,
                 hints,

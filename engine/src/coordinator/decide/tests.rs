@@ -19,6 +19,7 @@ const SETTINGS: ControlSettings = ControlSettings {
     replacement: ReplacementSettings {
         init_time: Span::ZERO,
         tasks_stay: false,
+        has_blocklist: true,
         spares: 0,
         heartbeat_failures: 0,
         deploy_cpu: Span::ZERO,

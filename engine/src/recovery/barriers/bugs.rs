@@ -22,4 +22,6 @@ stormglass_api::planted_bugs! {
         "files of a subsumed checkpoint are deleted although a concurrent checkpoint needs them",
     CLEANED_BEFORE_BATCH = "cleaned-before-batch" from "SPARK-6222":
         "the files of a checkpoint are deleted when the next batch starts, not when it completes",
+    CHECKPOINT_NEVER_EXPIRES = "checkpoint-never-expires" from "a timer that is ignored":
+        "a checkpoint stays pending after its timeout",
 }

@@ -169,6 +169,11 @@ impl CoordinatorRecovery for CheckpointCoordinator {
             }
             REPLACE_TIMER => CoordinatorAction::CheckpointCompleted,
             TIMEOUT_TIMER => {
+                let is_pending =
+                    self.checkpoints.pending_kind(CheckpointId(token as u32)).is_some();
+                if is_pending && env.cx.bug(bugs::CHECKPOINT_NEVER_EXPIRES) {
+                    return CoordinatorAction::Nothing;
+                }
                 let (was_aborted, action) =
                     self.abort(CheckpointId(token as u32), AbortReason::Expired, env);
                 if was_aborted {

@@ -82,8 +82,9 @@ impl TaskRecovery for TaskCheckpointer {
         // The local copy lacks in-flight data, which arrives after the state is snapshotted.
         let can_use_local = keyed && !env.cluster.barriers.may_overtake();
         let local = || local::take_snapshot(runtime.id, completed, env);
-        let snapshot = inline.or_else(|| can_use_local.then(local).flatten());
-        if !snapshot.is_some_and(|state| self.restore(state, runtime, env)) {
+        let local = (can_use_local && inline.is_none()).then(local).flatten();
+        runtime.has_local_copy = local.is_some();
+        if !inline.or(local).is_some_and(|state| self.restore(state, runtime, env)) {
             env.cx.detail(&Detail::DownloadBegan {
                 task: runtime.id,
                 generation: env.generation,

@@ -77,16 +77,18 @@ impl Outbox {
         let Some(capacity) = calls.in_flight else {
             return (0..tuples).fold(Span::ZERO, |sum, _| sum + draw_duration(calls, env));
         };
-        let (pending, now, cpu) = (&mut self.calls, env.cx.now(), env.component(self.task).cpu);
+        let (pending, now) = (&mut self.calls, env.cx.now());
+        let cpu = env.cx.work_time(env.component(self.task).cpu);
         pending.reached = pending.reached.max(now);
         for _ in 0..tuples {
             pending.reached += cpu;
-            pending.start(draw_duration(calls, env), capacity as usize);
+            let duration = draw_duration(calls, env);
+            pending.start(env.cx.work_time(duration), capacity as usize);
         }
         let end = *pending.ends.back().expect("a call has just started");
         pending.timers.push_back(end);
         env.set_timer(self.task, end.since(now), TaskTimer::Calls);
-        pending.reached.since(now + cpu * tuples)
+        pending.reached.since(now + cpu * tuples) * env.cx.speed()
     }
 
     /// Handles the end of the calls of a batch. [`Outbox::resume`] must follow.

@@ -31,6 +31,8 @@ pub(super) struct SourceTime {
     last_ticks: Vec<Tick>,
     /// Whether the end or idleness was sent in an older generation, and so may be lost.
     must_repeat_status: bool,
+    /// Set by [`bugs::IDLENESS_SKIPPED`].
+    hides_idleness: bool,
 }
 
 /// An execution of a source that reads no record.
@@ -68,6 +70,7 @@ impl SourceTime {
             last_report_at: None,
             last_ticks: Vec::new(),
             must_repeat_status: false,
+            hides_idleness: false,
         }))
     }
 
@@ -127,6 +130,8 @@ impl SourceTime {
         let now = cx.env.cx.now();
         if self.log.is_none() {
             self.log = Some(records.log.clone());
+            self.hides_idleness =
+                self.strategy.idle.is_some() && cx.is_planted(bugs::IDLENESS_SKIPPED);
             self.last_record_at = positions.iter().map(|next| (next.partition(), now)).collect();
             self.init_partitions(positions);
             let all_ended = self.progress.partitions.iter().all(|progress| progress.has_ended);
@@ -150,7 +155,7 @@ impl SourceTime {
 
     /// Returns the time at which the next partition becomes idle, unless it gets a record.
     pub(super) fn next_idleness(&self) -> Option<Instant> {
-        let idle = self.strategy.idle?;
+        let idle = self.strategy.idle.filter(|_| !self.hides_idleness)?;
         let active =
             self.last_record_at.iter().filter(|(partition, _)| self.progress.is_active(*partition));
         active.map(|(_, heard)| *heard + idle).min()
@@ -220,7 +225,12 @@ impl SourceTime {
             self.log = Some(cx.env.cluster.input.clone());
             self.init_partitions(positions);
         }
-        positions.iter().for_each(|next| self.end_partition(*next, cx));
+        for next in positions {
+            self.end_partition(*next, cx);
+            if positions.len() > 1 && cx.is_planted(bugs::DRAIN_ENDS_ONE_PARTITION) {
+                break;
+            }
+        }
     }
 
     fn init_partitions(&mut self, positions: &[Root]) {

@@ -96,7 +96,8 @@ pub(crate) fn take_snapshot(
     }
     // A task that restarts have spared is older than the generation of the checkpoint.
     let oldest = if env.cluster.regions.are_several() { 1 } else { completed.generation.0 };
-    let generations = (oldest..env.generation.0).rev().take(MAX_GENERATIONS);
+    let end = env.generation.0 - u32::from(env.cx.bug(bugs::LOCAL_STATE_OVERLOOKED));
+    let generations = (oldest..end).rev().take(MAX_GENERATIONS);
     let (mut has_store, mut taken) = (false, None);
     for generation in generations.map(Generation) {
         let file = file_name(task, generation, env);

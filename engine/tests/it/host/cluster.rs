@@ -251,6 +251,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         },
         regions: Default::default(),
         state: KeyedStateSettings { in_flight: 1, ..Default::default() },
+        changes_per_tuple: Default::default(),
         storage_engine: None,
         barriers: variant.barriers,
         store: StoreSettings {

@@ -93,6 +93,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) ->
             emitted,
             records,
             changes: Snapshot { increment, ..Snapshot::default() },
+            changed_bytes: 0,
             key_weight: None,
         };
         ChangelogRequest::Commit(Arc::new(transaction))

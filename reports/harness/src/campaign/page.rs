@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use super::args::ReportArgs;
-use super::junit;
-use super::subject::{ReportedFailure, SubjectResults};
+use super::subject::SubjectResults;
 use super::summary::{CampaignSummary, scenario_table};
 use super::tally::FailureGroup;
 use crate::exit::CommandResult;
-use crate::html::document::{Document, Section, TableCell, TableRow, class};
+use crate::html::document::{Document, Section, TableCell, TableRow};
 use crate::output;
-use crate::text::page::{Align, Style, Terminal};
+use crate::report::{CiFinding, Page, PagePart, Urgency, ci};
+use crate::text::page::{Align, Terminal};
 
 /// Formats the results as text or JSON, and writes the JUnit file and the pages of the `folder`.
 pub(super) fn report(
@@ -22,20 +22,25 @@ pub(super) fn report(
     let tallies = all.iter().map(|results| &results.tally).collect();
     let summary = CampaignSummary { tallies, stop_reason, max_unjudged: args.max_unjudged };
     let page = |has_coverage: bool, terminal| {
-        let coverage = if has_coverage { summary.coverage(terminal) } else { String::new() };
-        summary.text(terminal) + &coverage + &failures(all, terminal)
+        let mut page = summary.page();
+        add_failures(&mut page, all, terminal);
+        if has_coverage {
+            summary.add_coverage(&mut page, terminal);
+        }
+        page.text(terminal)
     };
     let terminal = Terminal::of_stdout();
     let text = match args.json {
         true => output::to_json(&Vec::from_iter(all.iter().map(SubjectResults::json))),
         false => page(args.coverage || terminal.is_verbose(), terminal),
     };
-    let mut result = CommandResult::new(text, summary.verdict().0);
+    let mut result = CommandResult::new(text, summary.verdict().0.into());
     if let Some(path) = &args.junit {
-        let suite = |results: &SubjectResults| {
-            junit::suite(&results.tally, results.time, &results.failures)
-        };
-        result.write_file(path, &junit::xml(all.iter().map(suite)));
+        let suites = all.iter().map(|results| {
+            let name = &results.tally.scenario;
+            scenario_page(results, args).junit_suite(name, name, Some(results.time))
+        });
+        result.write_file(path, &ci::junit(suites));
     }
     if let Some(folder) = folder {
         let report = page(true, Terminal::NONE);
@@ -45,40 +50,51 @@ pub(super) fn report(
     result
 }
 
-/// Renders the smallest run of each kind of failure, once for all scenarios.
-fn failures(all: &[SubjectResults], terminal: Terminal) -> String {
-    let (mut out, mut reported) = (String::new(), Vec::<(String, &str)>::new());
-    for SubjectResults { tally, failures, .. } in all {
-        for failure in failures {
-            let (name, runs) = (failure.name(), failure.format_runs(tally));
-            let heading = format!("{}: {name}, in {runs}", tally.scenario);
-            let body = match reported.iter().find(|(other, _)| *other == name) {
-                Some((_, first)) => format!("{heading}, as in {first}\n"),
-                None => failure_section(&heading, failure, terminal),
-            };
-            let label = terminal.styled(Style::Dim, "replay");
-            out += &format!("\n{body}  {label}      {}\n", failure.replay);
-            reported.push((name, &tally.scenario));
+/// Returns the report of one scenario for CI, in which a gap is a test case that fails.
+fn scenario_page(results: &SubjectResults, args: &ReportArgs) -> Page {
+    let (tally, max_unjudged) = (&results.tally, args.max_unjudged);
+    let mut page = CampaignSummary { tallies: vec![tally], stop_reason: None, max_unjudged }.page();
+    add_failures(&mut page, std::slice::from_ref(results), Terminal::NONE);
+    let (urgency, name, message) = match tally.gap() {
+        _ if !tally.missing.is_empty() => {
+            (Urgency::Error, "all shards", format!("no result of seeds {}", tally.missing))
         }
-    }
-    out
+        Some((_, gap)) if tally.broken == 0 => (Urgency::Failure, "coverage", gap),
+        _ => return page,
+    };
+    let finding = Some(CiFinding { name: name.into(), message, ..CiFinding::default() });
+    page.add(PagePart { finding, ..PagePart::new(urgency) });
+    page
 }
 
-fn failure_section(heading: &str, failure: &ReportedFailure, terminal: Terminal) -> String {
-    let FailureGroup { signature, seed, sentence, .. } = &failure.group;
-    let body = match &failure.run {
-        Some(run) => run.text(&failure.replay, terminal),
-        None => {
-            let broken = terminal.styled(Style::Red, &format!("Broken: {}", signature.invariant));
-            format!("{broken}\n{}", terminal.paragraph(sentence))
+/// Adds the smallest run of each kind of failure, once for all scenarios.
+fn add_failures(page: &mut Page, all: &[SubjectResults], terminal: Terminal) {
+    let mut reported = Vec::<(String, &str)>::new();
+    for SubjectResults { tally, failures, .. } in all {
+        for failure in failures {
+            let FailureGroup { signature, seed, sentence, .. } = &failure.group;
+            let (name, mut part) = (failure.name(), PagePart::new(Urgency::Failure));
+            part.title = format!("{}: {name}, in {}", tally.scenario, failure.format_runs(tally));
+            if let Some((_, first)) = reported.iter().find(|(other, _)| *other == name) {
+                part.title += &format!(", as in {first}");
+            } else {
+                part.title += &format!(", e.g. seed {seed}");
+                match &failure.run {
+                    Some(run) => part.verbatim(run.text(&failure.replay, terminal)),
+                    None => part.paragraph(sentence),
+                }
+            }
+            part.command("replay", &failure.replay);
+            reported.push((name.clone(), &tally.scenario));
+            let (rule, message) = (Some(signature.invariant.clone()), sentence.clone());
+            part.finding = Some(CiFinding { name, rule, message, place: None });
+            page.add(part);
         }
-    };
-    format!("{}\n{body}", terminal.styled(Style::Bold, &format!("{heading}, e.g. seed {seed}")))
+    }
 }
 
 /// Renders the campaign for a browser, with links to the pages of its failures, and its `report`.
 fn html(all: &[SubjectResults], summary: &CampaignSummary<'_>, report: &str) -> String {
-    let (name, style, headline) = summary.headline();
     let failures = all.iter().flat_map(|results| {
         results.failures.iter().map(|failure| {
             let FailureGroup { seed, sentence, .. } = &failure.group;
@@ -93,18 +109,12 @@ fn html(all: &[SubjectResults], summary: &CampaignSummary<'_>, report: &str) -> 
         })
     });
     let columns = ["failure", "scenario", "runs", "example"].map(|name| (name, Align::Left));
-    let document = Document {
-        title: "Campaign".to_string(),
-        verdict: Some((name.to_string(), class(style))),
-        headline: headline.replace('\n', "; "),
-        sections: vec![
-            Section::new("failures", "Failures", "each links to its smallest run")
-                .with_rows(&columns, failures),
-            Section::new("scenarios", "Scenarios", "")
-                .with_table(&scenario_table(&summary.tallies)),
-            Section::new("report", "Report", "").with_text(report),
-        ],
-        ..Document::default()
-    };
-    document.html()
+    let sections = vec![
+        Section::new("failures", "Failures", "each links to its smallest run")
+            .with_rows(&columns, failures),
+        Section::new("scenarios", "Scenarios", "").with_table(&scenario_table(&summary.tallies)),
+        Section::new("report", "Report", "").with_text(report),
+    ];
+    let lead = summary.stop_reason.clone().unwrap_or_default();
+    Document::new("Campaign".into(), summary.page(), lead, sections).html()
 }

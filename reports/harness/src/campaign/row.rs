@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 use stormglass_runner::signature::Signature;
+use stormglass_runner::verdict::Verdict;
 
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
@@ -15,8 +16,11 @@ pub struct RunRow {
     pub scenario: String,
     #[cfg_attr(feature = "cli", serde(with = "stormglass_sim::units::serde::quoted"))]
     pub seed: u64,
+    pub verdict: Verdict,
     #[cfg_attr(feature = "cli", serde(flatten))]
-    pub verdict: RowVerdict,
+    pub violation: Option<FirstViolation>,
+    #[cfg_attr(feature = "cli", serde(flatten))]
+    pub unjudged: Option<UnjudgedReason>,
     pub digest: String,
     /// Whether the run should have had faults, but none took effect.
     pub vacuous: bool,
@@ -35,16 +39,10 @@ pub struct RunRow {
 
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "cli", serde(rename_all = "kebab-case", tag = "verdict"))]
-pub enum RowVerdict {
-    Holds,
-    Broken {
-        #[cfg_attr(feature = "cli", serde(flatten, with = "SignatureKeys"))]
-        signature: Signature,
-        /// Description of the first violation.
-        sentence: String,
-    },
-    CouldNotJudge(UnjudgedReason),
+pub struct FirstViolation {
+    #[cfg_attr(feature = "cli", serde(flatten, with = "SignatureKeys"))]
+    pub signature: Signature,
+    pub sentence: String,
 }
 
 /// Why a run has no verdict.
@@ -64,10 +62,7 @@ pub struct UnjudgedReason {
 
 impl RunRow {
     pub fn failure(&self) -> Option<&Signature> {
-        match &self.verdict {
-            RowVerdict::Broken { signature, .. } => Some(signature),
-            _ => None,
-        }
+        self.violation.as_ref().map(|violation| &violation.signature)
     }
 }
 
@@ -81,12 +76,10 @@ pub(super) struct SignatureKeys {
     phase: String,
 }
 
-/// Reads the subject's keys. The verdict leaves its own among them, as any flattened enum does.
+/// Reads the subject's keys. A violation leaves its own among them, because it flattens a field.
 #[cfg(feature = "cli")]
 fn own_keys<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Map<String, Value>, D::Error> {
     let mut keys: Map<String, Value> = serde::Deserialize::deserialize(from)?;
-    let verdict =
-        ["verdict", "law", "component", "phase", "sentence", "cause", "reason", "why", "proofs"];
-    keys.retain(|key, _| !verdict.contains(&key.as_str()));
+    keys.retain(|key, _| !["law", "component", "phase", "sentence"].contains(&key.as_str()));
     Ok(keys)
 }

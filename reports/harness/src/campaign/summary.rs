@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_runner::verdict::{Verdict, decide};
 use stormglass_sim::units::Share;
 
 use super::tally::{PlantedBugCounts, Tally, UnjudgedGroup, WarningCount};
-use crate::exit::ExitStatus;
-use crate::text::page::{Style, Table, Terminal, labelled};
+use crate::report::{Page, PagePart, Urgency};
+use crate::text::page::{Style, Table, Terminal};
 use crate::text::words::{count, percent, plural};
 
 /// Width of the label column below a scenario's name.
@@ -32,31 +33,34 @@ impl CampaignSummary<'_> {
     }
 
     /// Returns the verdict, and the words that follow it.
-    pub fn verdict(&self) -> (ExitStatus, String) {
+    pub fn verdict(&self) -> (Verdict, String) {
         let (runs, broken) = (self.sum(|tally| tally.runs), self.sum(|tally| tally.broken));
         let unjudged = self.sum(|tally| tally.could_not_judge);
         let scope = match &self.tallies[..] {
             [one] => format!("{} of {}", plural(runs, "run"), one.scenario),
             many => format!("{} of {} scenarios", plural(runs, "run"), many.len()),
         };
-        if broken > 0 {
-            return (ExitStatus::Broken, format!("{} of {scope}", count(broken)));
+        let mut findings = Vec::new();
+        for Tally { scenario, missing, failures, .. } in &self.tallies {
+            let verdict = Verdict::of(failures.iter().map(|group| group.verdict));
+            findings.push((verdict, format!("{} of {scope}", count(broken))));
+            if !missing.is_empty() {
+                findings.push((
+                    Verdict::CouldNotJudge,
+                    format!("{scenario} has no result of seeds {missing}"),
+                ));
+            }
         }
-        let not_judged = |why| (ExitStatus::CouldNotJudge, why);
-        if let Some(Tally { scenario, missing, .. }) =
-            self.tallies.iter().find(|tally| !tally.missing.is_empty())
-        {
-            return not_judged(format!("{scenario} has no result of seeds {missing}"));
-        }
-        if runs == 0 {
-            return not_judged("nothing ran".to_string());
-        }
-        let max_per_million = u64::from(self.max_unjudged.0);
-        if unjudged * 1_000_000 > runs * max_per_million {
-            return not_judged(format!("{} of {scope}", count(unjudged)));
-        }
-        if let Some((status, gap)) = self.tallies.iter().find_map(|tally| tally.gap()) {
-            return (status, format!("{gap} in {scope}"));
+        let share = if runs == 0 {
+            "nothing ran".into()
+        } else {
+            format!("{} of {scope}", count(unjudged))
+        };
+        findings.push((Verdict::of_unjudged(unjudged, runs, self.max_unjudged), share));
+        // Runs that are missing or not judged may have closed a gap.
+        if findings.iter().all(|(verdict, _)| *verdict == Verdict::Holds) {
+            let gaps = self.tallies.iter().filter_map(|tally| tally.gap());
+            findings.extend(gaps.map(|(verdict, gap)| (verdict, format!("{gap} in {scope}"))));
         }
         let mut caveats: Vec<(u64, &str)> = Vec::new();
         for (runs, text) in self.tallies.iter().flat_map(|tally| tally.coverage.caveats(tally)) {
@@ -70,13 +74,12 @@ impl CampaignSummary<'_> {
         let caveats: String =
             caveats.map(|(runs, text)| format!("; {} {text}", count(*runs))).collect();
         let faults = percent(self.sum(|tally| tally.disturbed), runs);
-        (ExitStatus::Holds, format!("{scope}, {faults} of them with faults{caveats}"))
+        decide(format!("{scope}, {faults} of them with faults{caveats}"), findings)
     }
 
-    /// Returns the word for the verdict with its style, and the text that follows it: one line,
-    /// and a second if the campaign stopped early.
-    pub(super) fn headline(&self) -> (&'static str, Style, String) {
-        let (status, mut text) = self.verdict();
+    /// Returns a page that has only the verdict.
+    fn headline(&self) -> Page {
+        let (verdict, mut text) = self.verdict();
         let mut engines = Vec::from_iter(self.tallies.iter().map(|tally| tally.coverage.engine()));
         engines.dedup();
         if let Some(engines) =
@@ -84,33 +87,25 @@ impl CampaignSummary<'_> {
         {
             text += &format!("; on {}", engines.join(" and "));
         }
-        if let Some(why) = &self.stop_reason {
-            let (runs, wanted) = (self.sum(|tally| tally.runs), self.sum(|tally| tally.wanted));
-            text += &format!("\n{} of {}, {why}", count(runs), plural(wanted, "seed"));
-        }
-        let has_only_hazards = |tally: &&Tally| {
-            tally.failures.iter().all(|group| tally.coverage.is_hazard(&group.signature))
-        };
-        let is_hazard = self.tallies.iter().any(|tally| !tally.failures.is_empty())
-            && self.tallies.iter().all(has_only_hazards);
-        (if is_hazard { "hazard" } else { status.label() }, status.style(), text)
+        Page::new(verdict.into(), verdict.label(), text)
     }
 
-    /// Renders the verdict, the table of scenarios, planted bugs, warnings, and the reasons why
+    /// Returns the verdict, the table of scenarios, planted bugs, warnings, and the reasons why
     /// runs were not judged.
-    pub fn text(&self, terminal: Terminal) -> String {
-        let tallies = &self.tallies;
-        let (name, style, text) = self.headline();
-        let mut out = format!("{}: {text}\n", terminal.styled(style, name));
-        let assumed = tallies.iter().find_map(|tally| tally.coverage.assumption());
-        out.extend(assumed.map(|text| terminal.line("assumed", text)));
+    pub fn page(&self) -> Page {
+        let (tallies, mut page) = (&self.tallies, self.headline());
+        if let Some(why) = &self.stop_reason {
+            let (runs, wanted) = (self.sum(|tally| tally.runs), self.sum(|tally| tally.wanted));
+            page.lead.verbatim(format!("{} of {}, {why}\n", count(runs), plural(wanted, "seed")));
+        }
+        page.lead.each("assumed", tallies.iter().find_map(|tally| tally.coverage.assumption()));
         let mut shown = tallies.clone();
         if shown.len() > MAX_LISTED_SCENARIOS {
             shown.retain(|tally| tally.holds < tally.runs || tally.runs == 0);
         }
         if !shown.is_empty() {
-            out.push('\n');
-            out.push_str(&scenario_table(&shown).render(0, terminal));
+            page.lead.gap();
+            page.lead.table(scenario_table(&shown));
         }
         let mut planted: BTreeMap<&str, PlantedBugCounts> = BTreeMap::new();
         for (name, counts) in tallies.iter().flat_map(|tally| &tally.planted) {
@@ -125,9 +120,9 @@ impl CampaignSummary<'_> {
                 (_, 0) => format!("reached in {reached} of {runs}, caught in none"),
                 _ => format!("reached in {reached} of {runs}, caught in {caught}"),
             };
-            out.push_str(&format!("planted {name}: {seen}\n"));
+            page.lead.verbatim(format!("planted {name}: {seen}\n"));
         }
-        out += &self.warnings(terminal);
+        self.add_warnings(&mut page);
         let reasons = || {
             tallies.iter().flat_map(|tally| tally.unjudged.iter().map(move |group| (tally, group)))
         };
@@ -136,23 +131,22 @@ impl CampaignSummary<'_> {
             let runs = plural(*seeds, "run");
             let text =
                 format!("{runs} of {}, first seed {first_seed}: {}", tally.scenario, reason.why);
-            out.push_str(&labelled("not judged", &text, 0, LABEL_WIDTH, terminal));
+            page.line(Urgency::Unjudged, "not judged", text);
         }
         if let more @ 1.. = reasons().skip(MAX_REASONS).count() {
-            out.push_str(&format!("{more} more reasons: --coverage\n"));
+            page.line(Urgency::Unjudged, "not judged", format!("{more} more reasons: --coverage"));
         }
-        out
+        page
     }
 
-    /// Renders each kind of warning once, with its first run.
-    fn warnings(&self, terminal: Terminal) -> String {
+    /// Adds each kind of warning once, with its first run.
+    fn add_warnings(&self, page: &mut Page) {
         let mut by_kind = BTreeMap::<_, Vec<_>>::new();
         for tally in &self.tallies {
             for (kind, warning) in &tally.warnings {
                 by_kind.entry(kind).or_default().push((&tally.scenario, warning));
             }
         }
-        let mut out = String::new();
         for warnings in by_kind.values() {
             let runs = plural(warnings.iter().map(|(_, warning)| warning.seeds).sum(), "run");
             let (scenario, WarningCount { first_seed, sentence, .. }) = warnings[0];
@@ -160,18 +154,15 @@ impl CampaignSummary<'_> {
                 1 => format!("{scenario}, first seed {first_seed}"),
                 many => format!("{many} scenarios, first seed {first_seed} of {scenario}"),
             };
-            let text = format!("{runs} of {scope}: {sentence}");
-            out += &labelled("warning", &text, 0, LABEL_WIDTH, terminal);
+            page.line(Urgency::Warning, "warning", format!("{runs} of {scope}: {sentence}"));
         }
-        out
     }
 
-    pub fn coverage(&self, terminal: Terminal) -> String {
-        let section = |tally: &&Tally| {
-            let name = terminal.styled(Style::Bold, &tally.scenario);
-            format!("\n{name}, seeds {}\n{}", tally.seeds, tally.coverage.text(tally, terminal))
-        };
-        self.tallies.iter().map(section).collect()
+    pub fn add_coverage(&self, page: &mut Page, terminal: Terminal) {
+        for tally in &self.tallies {
+            let title = format!("{}, seeds {}", tally.scenario, tally.seeds);
+            page.add(PagePart::of_text(title, tally.coverage.text(tally, terminal)));
+        }
     }
 }
 

@@ -7,10 +7,11 @@ use std::ops::Range;
 use serde_json::Value;
 use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::signature::Signature;
+use stormglass_runner::verdict::Verdict;
 
 use super::distribution::RunDistribution;
-use super::row::{RowVerdict, RunRow, UnjudgedReason};
-use crate::exit::{CommandError, ExitStatus};
+use super::row::{FirstViolation, RunRow, UnjudgedReason};
+use crate::exit::CommandError;
 use crate::text::page::Terminal;
 
 /// The sum of a subject's own counts: what its runs have exercised.
@@ -23,7 +24,7 @@ pub trait Coverage: Debug {
     /// Returns an object with further keys for `--json`.
     fn json(&self, tally: &Tally) -> Value;
     /// Returns what the runs had to exercise and did not, with the verdict that follows.
-    fn gap(&self) -> Option<(ExitStatus, String)> {
+    fn gap(&self) -> Option<(Verdict, String)> {
         None
     }
     /// Returns the limits of the verdict "holds", each with its number of runs.
@@ -37,10 +38,6 @@ pub trait Coverage: Debug {
     /// Returns a setting that the runs have, and the subject may lack.
     fn assumption(&self) -> Option<&str> {
         None
-    }
-    /// Whether a failure is a hazard of the user's job, and no broken invariant.
-    fn is_hazard(&self, _signature: &Signature) -> bool {
-        false
     }
 }
 
@@ -114,6 +111,8 @@ pub struct UnjudgedGroup {
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct FailureGroup {
+    #[cfg_attr(feature = "cli", serde(skip))]
+    pub verdict: Verdict,
     #[cfg_attr(feature = "cli", serde(flatten, with = "super::row::SignatureKeys"))]
     pub signature: Signature,
     /// Number of seeds that failed with this signature.
@@ -195,18 +194,19 @@ impl Tally {
                 || WarningCount { seeds: 0, first_seed: row.seed, sentence: sentence.clone() };
             self.warnings.entry(name.clone()).or_insert_with(first).seeds += 1;
         }
-        match &row.verdict {
-            RowVerdict::Holds => self.holds += 1,
-            RowVerdict::CouldNotJudge(reason) => self.count_unjudged(reason, row.seed),
-            RowVerdict::Broken { signature, sentence } => {
+        match (row.verdict, &row.violation, &row.unjudged) {
+            (Verdict::Holds, ..) => self.holds += 1,
+            (_, Some(FirstViolation { signature, sentence }), _) => {
                 self.count_failure(signature, sentence, row)
             }
+            (_, _, Some(reason)) => self.count_unjudged(reason, row.seed),
+            _ => return Err(serde_json::Error::io(std::io::Error::other("the reason is missing"))),
         }
         Ok(())
     }
 
     /// Returns the [`Coverage::gap`]. A shard has none: the others may close it.
-    pub fn gap(&self) -> Option<(ExitStatus, String)> {
+    pub fn gap(&self) -> Option<(Verdict, String)> {
         self.coverage.gap().filter(|_| !self.is_shard)
     }
 
@@ -223,6 +223,7 @@ impl Tally {
     fn count_failure(&mut self, signature: &Signature, sentence: &str, row: &RunRow) {
         self.broken += 1;
         let new = FailureGroup {
+            verdict: row.verdict,
             signature: signature.clone(),
             seeds: 1,
             seed: row.seed,

@@ -6,7 +6,9 @@ use minijinja::filters::urlencode;
 use minijinja::value::merge_maps;
 use minijinja::{Environment, HtmlEscape, UndefinedBehavior, Value, context};
 use serde::Serialize;
+use stormglass_sim::time::Instant;
 
+use crate::report::{Block, Page, PagePart};
 use crate::text::page::{Align, Style, Table};
 
 const TEMPLATES: [(&str, &str); 3] = [
@@ -52,7 +54,7 @@ pub struct Section {
     svg: String,
     text: String,
     columns: Vec<TableCell>,
-    /// As HTML.
+    /// As HTML, without the end tag.
     rows: Vec<String>,
 }
 
@@ -90,6 +92,16 @@ impl TableCell {
     }
 }
 
+impl TableRow {
+    /// Lets a click on the row zoom the timeline.
+    #[must_use]
+    pub fn zooming(mut self, times: Option<[Instant; 2]>) -> TableRow {
+        let micros = times.into_iter().flatten().map(|at| at.nanos() / 1_000);
+        self.data.extend(["from", "to"].into_iter().zip(micros));
+        self
+    }
+}
+
 impl FromIterator<TableCell> for TableRow {
     fn from_iter<T: IntoIterator<Item = TableCell>>(cells: T) -> TableRow {
         TableRow { cells: Vec::from_iter(cells), data: Vec::new() }
@@ -108,33 +120,55 @@ impl fmt::Display for TableRow {
         f.write_str("<tr")?;
         self.data.iter().try_for_each(|(name, value)| write!(f, r#" data-{name}="{value}""#))?;
         f.write_str(if self.data.is_empty() { ">" } else { r#" tabindex="0">"# })?;
-        for TableCell { text, class, link, blocks } in &self.cells {
-            match class.is_empty() {
-                true => f.write_str("<td>")?,
-                false => write!(f, r#"<td class="{}">"#, HtmlEscape(class))?,
-            }
-            if link.is_empty() {
-                write!(f, "{}", HtmlEscape(text))?;
-            } else {
-                let url = urlencode(&Value::from(link.as_str())).map_err(|_| fmt::Error)?;
-                write!(f, r#"<a href="./{}">{}</a>"#, HtmlEscape(&url), HtmlEscape(text))?;
-            }
-            if !blocks.is_empty() {
-                f.write_str("<span>")?;
-                for (title, style) in blocks {
-                    let (title, style) = (HtmlEscape(title), HtmlEscape(style));
-                    write!(f, r#"<i title="{title}" style="{style}"></i>"#)?;
-                }
-                f.write_str("</span>")?;
-            }
+        self.cells.iter().try_for_each(|cell| write!(f, "{cell}"))
+    }
+}
+
+impl fmt::Display for TableCell {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let TableCell { text, class, link, blocks } = self;
+        match class.is_empty() {
+            true => f.write_str("<td>")?,
+            false => write!(f, r#"<td class="{}">"#, HtmlEscape(class))?,
         }
-        f.write_str("</tr>")
+        if link.is_empty() {
+            write!(f, "{}", HtmlEscape(text))?;
+        } else {
+            let url = urlencode(&Value::from(link.as_str())).map_err(|_| fmt::Error)?;
+            write!(f, r#"<a href="./{}">{}</a>"#, HtmlEscape(&url), HtmlEscape(text))?;
+        }
+        if !blocks.is_empty() {
+            f.write_str("<span>")?;
+            for (title, style) in blocks {
+                let (title, style) = (HtmlEscape(title), HtmlEscape(style));
+                write!(f, r#"<i title="{title}" style="{style}"></i>"#)?;
+            }
+            f.write_str("</span>")?;
+        }
+        Ok(())
     }
 }
 
 impl Section {
     pub fn new(id: &str, title: &str, note: &str) -> Section {
         Section { id: id.into(), title: title.into(), note: note.into(), ..Section::default() }
+    }
+
+    /// Renders a part of a report that has a table or labelled lines.
+    pub fn of_part(id: &str, part: &PagePart) -> Section {
+        let (mut section, mut lines) = (Section::new(id, &part.title, ""), Vec::new());
+        for block in &part.blocks {
+            match block {
+                Block::Line { label, text } => lines.push((*label, text.clone())),
+                Block::Paragraph(text) => section.note += &format!("{text}. "),
+                Block::Table(table) => section = section.with_table(table),
+                Block::Verbatim(text) => section.text += text,
+            }
+        }
+        if section.rows.is_empty() {
+            section.text += &std::mem::take(&mut section.note);
+        }
+        if lines.is_empty() { section } else { section.with_labelled(&lines) }
     }
 
     pub fn figure(svg: String) -> Section {
@@ -167,7 +201,18 @@ impl Section {
     pub fn with_table(self, table: &Table) -> Section {
         let cell = |(text, style): &(String, Style)| TableCell::new(text, class(*style));
         let columns = Vec::from_iter(table.columns.iter().map(|(name, align)| (&**name, *align)));
-        self.with_rows(&columns, table.rows.iter().map(|row| row.iter().map(cell).collect()))
+        let rows = table.rows.iter().enumerate().map(|(at, row)| {
+            TableRow::from_iter(row.iter().map(cell))
+                .zooming(table.times.get(at).copied().flatten())
+        });
+        self.with_rows(&columns, rows)
+    }
+
+    /// Adds a last column to the table, for figures that a terminal cannot show.
+    pub fn with_column(mut self, name: &str, cells: impl Iterator<Item = TableCell>) -> Section {
+        self.columns.push(TableCell::new(name, ""));
+        self.rows.iter_mut().zip(cells).for_each(|(row, cell)| *row += &cell.to_string());
+        self
     }
 
     /// Adds sentences, each with a label.
@@ -180,6 +225,13 @@ impl Section {
 }
 
 impl Document {
+    /// Creates the page of a report, with its verdict and its command.
+    pub fn new(title: String, page: Page, lead: String, sections: Vec<Section>) -> Document {
+        let verdict = Some((page.verdict.to_string(), class(page.style)));
+        let command = page.rerun.unwrap_or_default().1;
+        Document { title, verdict, headline: page.sentence, lead, command, sections }
+    }
+
     /// Renders a page without scripts.
     pub fn html(self) -> String {
         self.render("{% extends 'page.html' %}", context! {})

@@ -8,7 +8,7 @@ use stormglass_runner::trace::{EntryKind, JournalEntry};
 use stormglass_sim::time::Instant;
 
 use super::causes::Events;
-use super::document::{Document, Section, TableCell, TableRow, class};
+use super::document::{Document, Section, TableCell, TableRow};
 use super::player::{
     self, FaultBandJson, FaultJson, IncarnationJson, ObservationColumns, TimelineData,
     ViolationJson, micros,
@@ -48,7 +48,9 @@ const fn sign(kind: EntryKind) -> Option<char> {
 impl ProtocolReport<'_> {
     /// Renders the page of a traced run. `command` repeats the run.
     pub fn html(&self, command: &str) -> String {
-        let (outcome, (status, headline)) = (self.outcome, self.verdict());
+        let (outcome, mut page, mut checks) = (self.outcome, self.page(), self.checks());
+        page.rerun = Some(("rerun", command.into()));
+        checks.each("limit", self.omission());
         let row = |line: LifeLine| {
             let at = Instant(line.at_ns);
             let cells = vec![
@@ -56,7 +58,7 @@ impl ProtocolReport<'_> {
                 TableCell::new(line.place, ""),
                 TableCell::new(line.text, "prose"),
             ];
-            TableRow { cells, data: vec![("from", micros(at)), ("to", micros(at))] }
+            TableRow::from_iter(cells).zooming(Some([at, at]))
         };
         let columns = [("at", Align::Right), ("process", Align::Left), ("event", Align::Left)];
         let mut sections = Vec::from_iter(
@@ -67,17 +69,10 @@ impl ProtocolReport<'_> {
             Section::new("causes", "What led to it", "")
                 .with_rows(&columns, self.story(&[]).into_iter().map(row)),
             Section::new("faults", "Faults", "").with_table(&self.faults()),
-            Section::new("checks", "Settings and checks", &self.omission().unwrap_or_default())
-                .with_labelled(&self.fact_lines()),
+            Section::of_part("checks", &checks),
         ]);
-        let document = Document {
-            title: format!("{}, seed {}", self.name, outcome.case.seed),
-            verdict: Some((status.label().to_string(), class(status.style()))),
-            headline,
-            lead: self.lead(),
-            command: command.to_string(),
-            sections,
-        };
+        let title = format!("{}, seed {}", self.name, outcome.case.seed);
+        let document = Document::new(title, page, self.lead(), sections);
         let effective = outcome.effects.iter().filter(|effect| effect.took_effect).count();
         let tiles = [
             (count(outcome.counts.operations), "operations completed"),

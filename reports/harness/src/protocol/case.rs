@@ -30,11 +30,7 @@ pub(super) fn to_json(protocol: &str, outcome: &ProtocolOutcome) -> String {
         "faults": Vec::from_iter(case.plan().iter().map(ToString::to_string)),
     });
     let check = outcome.failure.as_ref().map(|failure| failure.check);
-    let verdict = match check {
-        Some(_) => "broken",
-        None if outcome.holds() => "holds",
-        None => "could-not-judge",
-    };
+    let verdict = outcome.verdict().name();
     let header = CaseHeader::new(outcome.digest.to_string(), verdict, check);
     CaseHeader { program: BUILD.clone(), ..header }.to_json(&format!("{input:#}"))
 }

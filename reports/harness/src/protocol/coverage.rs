@@ -3,30 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
+use stormglass_runner::verdict::Verdict;
 
 use super::report::{ProtocolReport, check_lines, facts};
-use crate::campaign::row::{RowVerdict, RunRow, UnjudgedReason};
+use crate::campaign::row::{FirstViolation, RunRow, UnjudgedReason};
 use crate::campaign::tally::{Coverage, Tally};
-use crate::exit::ExitStatus;
 use crate::text::page::Terminal;
 use crate::text::words::count;
 
 pub(super) fn run_row(report: ProtocolReport<'_>) -> RunRow {
     let (outcome, counts) = (report.outcome, &report.outcome.counts);
-    let verdict = match &outcome.failure {
-        Some(failure) => RowVerdict::Broken {
-            signature: failure.signature(),
-            sentence: report.sentence(failure),
-        },
-        None if outcome.holds() => RowVerdict::Holds,
-        None => RowVerdict::CouldNotJudge(UnjudgedReason {
-            cause: if outcome.is_undecided { "undecided" } else { "vacuous" }.to_string(),
-            reason: if outcome.is_undecided { "too-many-orders" } else { "no-operation" }
-                .to_string(),
-            why: report.verdict().1,
-            proofs: Vec::new(),
-        }),
-    };
+    let verdict = outcome.verdict();
+    let violation = outcome.failure.as_ref().map(|failure| FirstViolation {
+        signature: failure.signature(),
+        sentence: report.sentence(failure),
+    });
+    let unjudged = (verdict == Verdict::CouldNotJudge).then(|| UnjudgedReason {
+        cause: if outcome.is_undecided { "undecided" } else { "vacuous" }.to_string(),
+        reason: if outcome.is_undecided { "too-many-orders" } else { "no-operation" }.to_string(),
+        why: report.verdict().1,
+        proofs: Vec::new(),
+    });
     let counts = [
         ("operations", json!(counts.operations)),
         ("exits", json!(counts.exits)),
@@ -39,6 +36,8 @@ pub(super) fn run_row(report: ProtocolReport<'_>) -> RunRow {
         scenario: report.name.to_string(),
         seed: outcome.case.seed,
         verdict,
+        violation,
+        unjudged,
         digest: outcome.digest.to_string(),
         vacuous: false,
         effective_faults: outcome.effects.iter().filter(|effect| effect.took_effect).count() as u64,
@@ -132,17 +131,17 @@ impl Coverage for CheckCoverage {
 
     /// Each `sometimes` must be reached, and each monitor and history must get something to check.
     /// Each declared command and fault must take effect.
-    fn gap(&self) -> Option<(ExitStatus, String)> {
+    fn gap(&self) -> Option<(Verdict, String)> {
         let unused = |counts: &BTreeMap<String, u64>| {
             counts.iter().find(|(_, count)| **count == 0).map(|(name, _)| name.clone())
         };
         match unused(&self.sometimes) {
-            Some(name) => Some((ExitStatus::Broken, format!("`{name}` is not reached"))),
+            Some(name) => Some((Verdict::Broken, format!("`{name}` is not reached"))),
             None if let Some(fault) = self.fault_without_effect() => {
-                Some((ExitStatus::CouldNotJudge, format!("{fault} has no effect")))
+                Some((Verdict::CouldNotJudge, format!("{fault} has no effect")))
             }
             None => Some((
-                ExitStatus::CouldNotJudge,
+                Verdict::CouldNotJudge,
                 format!("`{}` gets nothing of its type", unused(&self.checks)?),
             )),
         }

@@ -14,6 +14,7 @@ use stormglass_runner::trace::{EntryKind, JOURNAL_EVENTS, JournalEntry};
 use stormglass_sim::time::Span;
 
 use crate::exit::ExitStatus;
+use crate::report::{Page, PagePart};
 use crate::text::forks;
 use crate::text::lines::{self, LifeLine, LineKind};
 use crate::text::page::{Style, Table, Terminal, labelled, printable};
@@ -66,7 +67,7 @@ pub(crate) fn facts(lines: &[(&str, String)], terminal: Terminal) -> String {
     lines
         .iter()
         .filter(|(_, text)| !text.is_empty())
-        .map(|(label, text)| labelled(label, text, 2, 13, terminal))
+        .map(|(label, text)| labelled(label, text, 2, 14, terminal))
         .collect()
 }
 
@@ -74,13 +75,10 @@ impl ProtocolReport<'_> {
     /// Returns the verdict, and the words that follow it.
     pub fn verdict(&self) -> (ExitStatus, String) {
         let outcome = self.outcome;
-        let unjudged = match &outcome.failure {
-            Some(failure) => return (ExitStatus::Broken, failure.check.to_string()),
+        let reason = match &outcome.failure {
+            Some(failure) => failure.check,
             None if outcome.holds() => {
-                return (
-                    ExitStatus::Holds,
-                    plural(outcome.counts.operations, "operation") + " completed",
-                );
+                &(plural(outcome.counts.operations, "operation") + " completed")
             }
             None if outcome.is_undecided => {
                 "the history has too many possible orders; try `--set clients=2`, calls that \
@@ -88,7 +86,7 @@ impl ProtocolReport<'_> {
             }
             None => "no operation completed; clients report one with `host.complete` or a history",
         };
-        (ExitStatus::CouldNotJudge, unjudged.to_string())
+        (outcome.verdict().into(), reason.to_string())
     }
 
     pub(crate) fn lead(&self) -> String {
@@ -102,11 +100,7 @@ impl ProtocolReport<'_> {
         self.outcome.processes.get(index).map_or("an unknown address", String::as_str)
     }
 
-    fn heading(&self, text: &str) -> String {
-        format!("\n{}\n", self.terminal.styled(Style::Bold, text))
-    }
-
-    pub(crate) fn fact_lines(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn checks(&self) -> PagePart {
         let case = &self.outcome.case;
         let settings =
             Vec::from_iter(case.settings.iter().map(|(name, value)| format!("{name}={value}")));
@@ -119,28 +113,31 @@ impl ProtocolReport<'_> {
             lines.extend(check_lines(checks, sometimes, *exits));
         }
         lines.push(("digest", self.outcome.digest.to_string()));
-        lines.retain(|(_, text)| !text.is_empty());
-        lines
+        PagePart::of_lines("Settings and checks", lines)
     }
 
-    /// Renders the verdict, the failure, the faults and the settings.
-    pub fn summary(&self) -> String {
-        let (terminal, (status, headline)) = (self.terminal, self.verdict());
-        let verdict = terminal.styled(status.style(), status.label());
-        let mut out = format!("{verdict}: {headline}\n{}\n", self.lead());
+    /// Returns the verdict, the failure, the faults and the settings.
+    pub(crate) fn page(&self) -> Page {
+        let (width, (status, sentence)) = (self.terminal.width() - 2, self.verdict());
+        let mut page = Page::new(status, status.label(), sentence);
+        page.lead.verbatim(self.lead() + "\n");
         if let Some(failure) = &self.outcome.failure {
-            out += &format!("\n{}", terminal.paragraph(&self.sentence(failure)));
-            out.extend(self.operations().map(|table| {
-                format!("\n{}", table.wrapping(3, terminal.width() - 2).render(2, terminal))
-            }));
+            page.lead.gap();
+            page.lead.paragraph(&self.sentence(failure));
         }
+        page.extend(
+            self.operations()
+                .map(|table| PagePart::of_table("Operations", table.wrapping(3, width))),
+        );
         let effects = &self.outcome.effects;
-        if !effects.is_empty() {
-            let effective = effects.iter().filter(|effect| effect.took_effect).count();
-            out += &self.heading(&format!("Faults: {effective} of {} took effect", effects.len()));
-            out += &self.faults().wrapping(2, terminal.width() - 2).render(2, terminal);
-        }
-        out + "\n" + &facts(&self.fact_lines(), terminal)
+        let effective = effects.iter().filter(|effect| effect.took_effect).count();
+        let title = format!("Faults: {effective} of {} took effect", effects.len());
+        page.extend([PagePart::of_table(title, self.faults().wrapping(2, width)), self.checks()]);
+        page
+    }
+
+    pub fn summary(&self) -> String {
+        self.page().text(self.terminal)
     }
 
     pub fn sentence(&self, failure: &CheckFailure) -> String {
@@ -316,7 +313,8 @@ impl ProtocolReport<'_> {
 
     pub fn timeline(&self) -> String {
         let note = self.omission().map(|text| self.terminal.paragraph(&text)).unwrap_or_default();
-        self.heading("Timeline") + &note + &lines::render(&self.lines(), self.terminal)
+        let lines = lines::render(&self.lines(), self.terminal);
+        format!("\n{}{note}{lines}", self.terminal.heading("Timeline"))
     }
 
     /// Returns the lines that lead to the failure, and those of the events in `also`.
@@ -358,10 +356,12 @@ impl ProtocolReport<'_> {
                 }
             }
         }
-        let mut out = self.summary()
-            + &self.heading("What led to it")
-            + &lines::render(&self.story(&reactions), terminal)
-            + "\n";
+        let mut page = self.page();
+        page.add(PagePart::of_text(
+            "What led to it",
+            lines::render(&self.story(&reactions), terminal),
+        ));
+        let mut out = page.text(terminal) + "\n";
         out += &match &needed[..] {
             _ if injected.is_empty() => String::new(),
             [] => "No single fault is required.\n\n".to_string(),
@@ -379,24 +379,20 @@ pub fn difference(
     RunDifference { runs, index, cause }: &RunDifference,
     terminal: Terminal,
 ) -> String {
-    let mut out = format!(
-        "{}: seed {} of {name} does not repeat\n",
-        terminal.styled(Style::Yellow, "not judged"),
-        runs[0].case.seed
-    );
+    let sentence = format!("seed {} of {name} does not repeat", runs[0].case.seed);
+    let mut page = Page::new(ExitStatus::CouldNotJudge, "not judged", sentence);
     for (title, outcome) in ["First run", "Second run"].iter().zip(runs) {
         let (report, entries) =
             (ProtocolReport { name, outcome, terminal }, &outcome.journal.entries);
         let event = entries
             .get(*index)
             .map_or("its end".to_string(), |entry| format!("event {}", entry.event));
-        out += &report.heading(&format!("{title}, up to the first difference at {event}"));
-        out += &lines::render(
-            &report.lines()[index.saturating_sub(1)..entries.len().min(index + 1)],
-            terminal,
-        );
+        let last = &report.lines()[index.saturating_sub(1)..entries.len().min(index + 1)];
+        let title = format!("{title}, up to the first difference at {event}");
+        page.add(PagePart::of_text(title, lines::render(last, terminal)));
     }
-    out + "\n"
+    page.text(terminal)
+        + "\n"
         + &terminal.paragraph(match cause {
             LikelyCause::Order => {
                 "Likely cause: iteration over a `HashMap` or `HashSet`. Use `BTreeMap`, or a fixed \

@@ -143,7 +143,7 @@ impl FailedRun for FailedProtocol {
     }
 
     fn shrunk_text(&self, replay: &str, terminal: Terminal) -> String {
-        format!("{}  replay       {replay}\n", self.text(replay, terminal))
+        self.text(replay, terminal) + "\n" + &terminal.rerun("replay", replay)
     }
 
     fn html(&self, replay: &str) -> Result<String, CommandError> {

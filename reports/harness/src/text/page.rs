@@ -6,6 +6,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use stormglass_sim::time::Instant;
 use unicode_width::UnicodeWidthStr;
 
 #[cfg(test)]
@@ -114,10 +115,22 @@ impl Terminal {
         self.styled(Style::Bold, text) + "\n"
     }
 
-    /// Renders a verdict and its sentence, which is wrapped with a hanging indent.
+    /// Renders a verdict and its sentence in at most two lines of the default width. Further
+    /// clauses follow as details.
     pub fn headline(self, style: Style, verdict: &str, sentence: &str) -> String {
-        let text = wrap(&format!("{verdict}: {sentence}"), self.width - 2).join("\n  ");
-        self.styled(style, verdict) + &text[verdict.len()..] + "\n"
+        let lines =
+            |end: usize, width: usize| wrap(&format!("{verdict}: {}", &sentence[..end]), width - 2);
+        let breaks =
+            ["; ", ": ", ", ", " "].into_iter().flat_map(|mark| sentence.rmatch_indices(mark));
+        let whole = (sentence.len(), "");
+        let mut ends = [whole].into_iter().chain(breaks);
+        let (end, mark) = ends.find(|(end, _)| lines(*end, WIDTH).len() <= 2).unwrap_or(whole);
+        let text = lines(end, self.width).join("\n  ");
+        let mut out = self.styled(style, verdict) + &text[verdict.len()..] + "\n";
+        if end < sentence.len() {
+            out += &self.line("details", &sentence[end + mark.len()..]);
+        }
+        out
     }
 
     /// Wraps a text to the full width.
@@ -153,12 +166,14 @@ pub enum Align {
 pub struct Table {
     pub columns: Vec<(String, Align)>,
     pub rows: Vec<Vec<(String, Style)>>,
+    /// The start and the end of each row in virtual time, if known, to which a browser zooms.
+    pub times: Vec<Option<[Instant; 2]>>,
 }
 
 impl Table {
     pub fn new(columns: &[(&str, Align)]) -> Table {
         let columns = columns.iter().map(|(name, side)| (name.to_string(), *side)).collect();
-        Table { columns, rows: Vec::new() }
+        Table { columns, ..Table::default() }
     }
 
     /// Adds columns of text, which is aligned left.

@@ -34,6 +34,7 @@ pub fn percent(part: u64, whole: u64) -> String {
     match part {
         0 => "0%".to_string(),
         part if part == whole => "100%".to_string(),
+        part if part < whole / 2_000 => "<0.1%".to_string(),
         part => {
             let whole = u128::from(whole.max(1));
             let tenths = (u128::from(part) * 1_000 + whole / 2) / whole;

@@ -8,14 +8,13 @@ use stormglass_cluster::probes::Probe;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::jobs::SEPARATOR;
 use stormglass_harness::campaign::distribution::RunDistribution;
-use stormglass_harness::campaign::row::{RowVerdict, RunRow};
+use stormglass_harness::campaign::row::RunRow;
 use stormglass_harness::campaign::tally::{Coverage, Tally};
-use stormglass_runner::signature::Signature;
+use stormglass_runner::verdict::Verdict;
 use stormglass_scenarios::outcome::Cause;
 use stormglass_scenarios::outcome::audit::{AuditCounts, declared_hard_inputs};
 use stormglass_studies::campaign::coverage::reachable_probes;
 use stormglass_verdict::checks::Skipped;
-use stormglass_verdict::finding::Invariant;
 
 use super::fault_matrix::FaultCoverage;
 use super::row::{RunCounts, has_no_sinks};
@@ -115,7 +114,7 @@ impl Coverage for JobCoverage {
         for (reason, sinks) in run.unaudited {
             *self.unaudited.entry(reason).or_default() += sinks;
         }
-        let is_judged = !matches!(row.verdict, RowVerdict::CouldNotJudge(_));
+        let is_judged = row.unjudged.is_none();
         for input in run.hard_inputs {
             *self.hard_inputs.entry(input).or_default() += u64::from(is_judged);
         }
@@ -143,7 +142,7 @@ impl Coverage for JobCoverage {
                 let counts =
                     self.drew.entry(name.clone()).or_default().entry(label.into()).or_default();
                 counts.runs += 1;
-                counts.holds += u64::from(row.verdict == RowVerdict::Holds);
+                counts.holds += u64::from(row.verdict == Verdict::Holds);
                 counts.disturbed += u64::from(row.effective_faults > 0);
             }
         }
@@ -173,9 +172,11 @@ impl Coverage for JobCoverage {
                 tally.holds * u64::from(self.lacks_meaning),
                 "compared only with a run without faults",
             ),
+            (runs(&"no-rows"), "in which no sink got a row"),
+            (runs(&"untested-sink"), "tested only up to the input of a sink"),
             (allowed, "with an allowed hazard"),
             (runs(&"rows-differ"), "with rows that differ legally"),
-            (runs(&"records-removed"), "with records that a queue has removed"),
+            (runs(&"data-lost"), "with data that a named rule has lost or altered"),
         ]
     }
 
@@ -185,9 +186,5 @@ impl Coverage for JobCoverage {
 
     fn engine(&self) -> Option<&str> {
         self.engine.as_deref()
-    }
-
-    fn is_hazard(&self, signature: &Signature) -> bool {
-        signature.invariant == Invariant::Hazard.name()
     }
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
-use stormglass_harness::campaign::row::{RowVerdict, RunRow, UnjudgedReason};
+use stormglass_harness::campaign::row::{FirstViolation, RunRow, UnjudgedReason};
 use stormglass_scenarios::outcome::audit::AuditCounts;
-use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
+use stormglass_scenarios::outcome::{Quantiles, RunOutcome};
 use stormglass_studies::failure::signature::signature;
 use stormglass_verdict::checks::Skipped;
 
@@ -91,28 +91,27 @@ pub(super) struct EffectiveFault(
 /// Returns the row of a run. `scenario` is the one that the seed drew.
 pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> RunRow {
     let names = || Names::new(scenario, topology);
-    let verdict = match &outcome.verdict {
-        Verdict::Holds => RowVerdict::Holds,
-        Verdict::Broken { violations } => RowVerdict::Broken {
-            signature: signature(outcome).expect("a broken run has a signature"),
-            sentence: names().finding(&violations[0].finding),
-        },
-        Verdict::CouldNotJudge(unjudged) => RowVerdict::CouldNotJudge(UnjudgedReason {
-            cause: unjudged.cause.name().to_string(),
-            reason: unjudged.why.name().to_string(),
-            why: names().unjudged_reason(&unjudged.why),
-            proofs: unjudged.proofs.iter().map(describe_proof).collect(),
-        }),
-    };
+    let violation = outcome.violations().first().map(|first| FirstViolation {
+        signature: signature(outcome).expect("a broken run has a signature"),
+        sentence: names().finding(&first.finding),
+    });
+    let unjudged = outcome.unjudged().map(|unjudged| UnjudgedReason {
+        cause: unjudged.cause.name().to_string(),
+        reason: unjudged.why.name().to_string(),
+        why: names().doubt(unjudged),
+        proofs: unjudged.proofs.iter().map(describe_proof).collect(),
+    });
     let has_warnings = !outcome.warnings.is_empty()
-        || outcome.input.removed > 0
+        || outcome.fates.harms().next().is_some()
         || outcome.uncompared().is_some()
         || outcome.deviations().next().is_some();
     let counts = serde_json::to_value(RunCounts::new(outcome)).and_then(serde_json::from_value);
     RunRow {
         scenario: outcome.scenario.clone(),
         seed: outcome.seed,
-        verdict,
+        verdict: outcome.verdict,
+        violation,
+        unjudged,
         digest: outcome.digest.to_string(),
         vacuous: outcome.is_vacuous(),
         effective_faults: outcome.effective_faults() as u64,

@@ -12,7 +12,7 @@ use stormglass_studies::failure::explain::lives::{self, LifeEvent};
 
 use super::{ExplainArgs, lives_section};
 use crate::command::progress::StatusLine;
-use crate::command::result::{CommandResult, exit_status};
+use crate::command::result::CommandResult;
 use crate::command::to_json;
 use crate::summary::Report;
 use crate::text::lives::LifeWriter;
@@ -87,7 +87,7 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
             )
         }
     };
-    let mut result = CommandResult::new(text, exit_status(&outcome.verdict));
+    let mut result = CommandResult::new(text, outcome.verdict.into());
     if let Some(at) = writers.iter().find_map(|writer| writer.trace.ends_at) {
         result.notes += &format!(
             "note: steps after {} are beyond the memory of the trace\n",

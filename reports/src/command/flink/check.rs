@@ -1,6 +1,6 @@
 //! `check`: the hazards of a Flink SQL script, and the growth of its state.
 //!
-//! `report` puts the results into words, for `page`, JSON and JUnit. `figure` plots the state.
+//! `report` puts the results into words, for the `page` and JSON. `figure` plots the state.
 //! `saved` writes and replays the case of a finding. `job` knows the engine, and `user_data` the
 //! facts and samples.
 
@@ -36,7 +36,7 @@ mod figure;
 mod job;
 mod page;
 pub(super) mod report;
-pub(super) mod saved;
+pub(crate) mod saved;
 pub(super) mod user_data;
 
 /// Arguments of `check`.
@@ -210,11 +210,9 @@ pub(super) fn examine_job(
     let stale = stale_allowances(parsed, &sinks, allowed).into_iter();
     let stale = stale.map(|name| format!("`{name}` is allowed, but no case of these seeds has it"));
     for text in untried.map(|name| format!("--try {name}: {reason}")).chain(stale) {
-        report.brief.push((NoteKind::Warning, text.clone()));
-        report.notes.push(("passed over", text));
+        report.brief.push((NoteKind::Warning, text));
     }
-    report.account_for_checkpoints(&scenario, parsed);
-    report.account_for_inputs(&scenario);
+    report.conclude(&scenario, parsed, &sinks, allowed, &given.fates());
     Ok(Examined { scenario, sinks, sizes, report })
 }
 
@@ -228,11 +226,13 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         return Err(problem.help("`run` and `campaign` compare with expected rows").into());
     }
     let Examined { scenario, sinks, sizes, report } = examine(args, registry)?;
+    let terminal = Terminal::of_stdout();
     let text =
-        if args.json { page::json(&report) } else { page::page(&report, Terminal::of_stdout()) };
+        if args.json { page::json(&report) } else { page::page(&report, terminal).text(terminal) };
     let mut result = CommandResult::new(text, report.exit);
     if let Some(path) = &args.junit {
-        result.write_file(path, &page::junit(&report));
+        result
+            .write_file(path, &page::page(&report, Terminal::NONE).junit(&report.script, "check"));
     }
     for (finding, reported) in
         sinks.iter().flat_map(SinkCheck::serious_findings).zip(&report.findings)

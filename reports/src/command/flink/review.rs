@@ -1,12 +1,11 @@
 //! `review`: the effects of a change to a project, from an upgrade and a check of both versions.
 //!
 //! `git` supplies an old version. `sinks`, `restore`, `hazards` and `project` make the findings of
-//! the `report`, and `render` writes it.
+//! the `report`.
 
 use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, Args};
-use serde_json::Value as Json;
 use stormglass_flink::upgrade::UpgradeOptions;
 use stormglass_flink::upgrade::edits::{ScriptEdits, ScriptVersion};
 use stormglass_format::problem::Diagnostic;
@@ -23,12 +22,12 @@ use super::upgrade::versions::{DEFAULT_RECORDS, ProjectVersion, check_inputs, sh
 use crate::command::result::{CommandResult, Error};
 use crate::files;
 use crate::page::Terminal;
+use crate::text::json::versioned::ResultJson;
 use crate::text::script::engine;
 
 mod git;
 mod hazards;
 mod project;
-mod render;
 mod report;
 mod restore;
 mod sinks;
@@ -104,7 +103,7 @@ fn compare(
     new: &ProjectVersion,
     args: &ReviewArgs,
     report: &mut ReviewReport,
-) -> Result<Vec<(String, Json)>, Error> {
+) -> Result<Vec<(String, String)>, Error> {
     let examine = |ProjectVersion { project, scenario, files, registry }: &ProjectVersion| {
         examine_job(&args.check, scenario.clone(), files, &project.facts, registry)
     };
@@ -214,11 +213,13 @@ pub fn review(args: &ReviewArgs, registry: &Registry) -> Result<CommandResult, E
         evidence.for_each(|text| *text = copy.without_folder(text));
     }
     report.accept(&args.accept);
+    let terminal = Terminal::of_stdout();
     let text = match check.json {
-        true => render::json(&report, check.seeds.start),
-        false => render::page(&report, Terminal::of_stdout()),
+        true => ResultJson::new(&report.page(terminal.short()), Some(check.seeds.start))
+            .document(&report),
+        false => report.page(terminal).text(terminal),
     };
-    let mut result = CommandResult::new(text, report.severity().exit());
+    let mut result = CommandResult::new(text, report.exit());
     for (name, case) in cases {
         let path = default_path(&new.scenario, &name);
         let moved = check.out.as_ref().zip(path.file_name()).map(|(out, file)| out.join(file));
@@ -235,10 +236,10 @@ pub fn review(args: &ReviewArgs, registry: &Registry) -> Result<CommandResult, E
 
 fn write_files(args: &ReviewArgs, report: &ReviewReport, result: &mut CommandResult) {
     if let Some(path) = &args.markdown {
-        result.write_file(path, &render::markdown(report, Terminal::of_stdout().is_verbose()));
+        result.write_file(path, &report.page(Terminal::of_stdout()).markdown());
     }
     if let Some(path) = &args.check.junit {
-        result.write_file(path, &render::junit(report));
+        result.write_file(path, &report.page(Terminal::NONE).junit(&report.new, "review"));
     }
     if let Some(path) = &args.sarif {
         let repository = Repository::of_project(&report.new).ok();
@@ -246,6 +247,6 @@ fn write_files(args: &ReviewArgs, report: &ReviewReport, result: &mut CommandRes
             let inner = repository.as_ref().and_then(|it| it.inner_path(file.as_ref()));
             inner.unwrap_or(file.into()).display().to_string().replace('\\', "/")
         };
-        result.write_file(path, &render::sarif(report, &path_of));
+        result.write_file(path, &report.page(Terminal::NONE).sarif(&path_of));
     }
 }

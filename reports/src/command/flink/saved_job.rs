@@ -6,10 +6,14 @@ use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_harness::case_file::{self, RUNS_FOLDER};
+use stormglass_runner::case_header::CaseHeader;
+use stormglass_sim::hash::checksum;
 use stormglass_studies::failure::case::Lines;
 
-use crate::command::result::{CommandResult, ExitStatus};
+use crate::command::result::CommandResult;
 use crate::command::to_json;
+use crate::files::version;
+use crate::report::Page;
 use crate::shell;
 
 #[derive(Serialize, Deserialize)]
@@ -50,8 +54,8 @@ pub(super) fn default_path(job: &Scenario, finding: &str) -> PathBuf {
 }
 
 /// Writes a case, and notes the command that explains it.
-pub(super) fn write_case(path: &Path, case: &serde_json::Value, result: &mut CommandResult) {
-    let written = case_file::write(path, &to_json(case));
+pub(super) fn write_case(path: &Path, case: &str, result: &mut CommandResult) {
+    let written = case_file::write(path, case);
     if written.is_ok() {
         let command = shell::command(&["explain".to_string(), path.display().to_string()]);
         result.notes += &format!("case: {command}\n");
@@ -67,10 +71,14 @@ pub(crate) enum Detail {
 }
 
 /// A finding that has run again.
-pub(super) struct Rerun {
-    pub(super) page: String,
-    pub(super) json: serde_json::Value,
-    pub(super) exit: ExitStatus,
-    /// The way in which the result differs from the recorded one.
-    pub(super) difference: Option<String>,
+pub(crate) struct Rerun {
+    pub(crate) page: Page,
+    pub(crate) json: serde_json::Value,
+    pub(crate) header: CaseHeader,
+}
+
+/// Returns the header of a finding's case. The digest is that of its wrong `rows`.
+pub(super) fn header(verdict: &str, hazard: Option<&str>, rows: &impl Serialize) -> CaseHeader {
+    let digest = format!("{:016x}", checksum(to_json(rows).as_bytes()));
+    CaseHeader { program: version::program(), ..CaseHeader::new(digest, verdict, hazard) }
 }

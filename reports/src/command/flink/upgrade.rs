@@ -9,6 +9,7 @@ use stormglass_harness::help::heading;
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
+use self::report::SAMPLE_ROWS;
 use self::saved::{MAX_PAUSE, UpgradeCase};
 use self::versions::{DEFAULT_RECORDS, ProjectVersion, check_inputs, shared_input};
 use super::saved_job::{default_path, write_case};
@@ -21,9 +22,9 @@ use crate::files;
 use crate::page::Terminal;
 
 mod jars;
-mod render;
+mod page;
 pub(super) mod report;
-pub(super) mod saved;
+pub(crate) mod saved;
 pub(super) mod versions;
 
 /// Arguments of `upgrade`.
@@ -122,10 +123,11 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         options,
         allowed: args.allowed.clone(),
     };
-    let report = case.run(&new.registry)?.with_samples();
+    let report = case.run(&new.registry)?;
+    let terminal = Terminal::of_stdout();
     let text = match args.json {
-        true => render::json(&report, args.seed),
-        false => render::page(&report, Terminal::of_stdout()),
+        true => page::json(&report, args.seed),
+        false => page::page(&report, terminal, SAMPLE_ROWS).text(terminal),
     };
     let mut result = CommandResult::new(text, report.starts[0].exit);
     let default =
@@ -134,7 +136,8 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         write_case(&path, &case.to_json(&report), &mut result);
     }
     if let Some(path) = &args.junit {
-        result.write_file(path, &render::junit(&report));
+        let page = page::page(&report, Terminal::NONE, SAMPLE_ROWS);
+        result.write_file(path, &page.junit(&report.new, &format!("upgrade from {}", report.old)));
     }
     Ok(result)
 }

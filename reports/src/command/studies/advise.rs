@@ -139,7 +139,7 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     status.show("advise: measuring the job");
     let has_operations = !given.operations.is_empty();
     let mut scenario =
-        if is_measured { as_vertices(&given, registry, &|file| inputs.load(file))? } else { given };
+        if is_measured { as_vertices(setup, registry, &|file| inputs.load(file))? } else { given };
     if let Some(timeout) =
         args.transaction_timeout.filter(|_| scenario.origin.has_key("sink.transaction-timeout"))
     {

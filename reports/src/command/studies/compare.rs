@@ -11,7 +11,6 @@ use stormglass_harness::signals::Signals;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_studies::campaign::Next;
 use stormglass_studies::failure::case::Case;
-use stormglass_studies::sweep::facts::SweepVerdict;
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_topologies::Registry;
 
@@ -19,7 +18,7 @@ use super::sweep::record_progress;
 use super::sweep::show::SweepReport;
 use crate::command::panics;
 use crate::command::progress::Progress;
-use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::command::result::{CommandResult, Error};
 use crate::figure::{Drawing, bars};
 use crate::text::words::Names;
 use crate::{files, shell};
@@ -74,20 +73,16 @@ pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult,
         report.notes.push(("stopped", format!("by {cause}")));
     }
 
-    let mut is_unjudged = false;
+    let mut doubts = Vec::new();
     for point in &mut report.swept.points {
         point.skips_unjudged = true;
-        let allowed_ppm = point.runs.len() as u64 * u64::from(args.max_unjudged.0);
-        is_unjudged |= point.runs.is_empty()
-            || point.count(SweepVerdict::CouldNotJudge) * 1_000_000 > allowed_ppm;
+        let (unjudged, runs) = (point.count(Verdict::CouldNotJudge), point.runs.len() as u64);
+        doubts.push(Verdict::of_unjudged(unjudged, runs, args.max_unjudged));
     }
     if let Some(text) = bars::significant_differences(&report.swept) {
         report.notes.insert(0, ("beyond chance", text));
     }
-    let mut result = report.show(folder, args.json);
-    if is_unjudged && result.exit == ExitStatus::Holds {
-        result.exit = ExitStatus::CouldNotJudge;
-    }
+    let mut result = report.show(folder, args.json, &doubts);
     result.exit = signals.exit_status().unwrap_or(result.exit);
     Ok(result)
 }
@@ -119,15 +114,11 @@ pub(super) fn add_run(run: SweepRun, report: &mut SweepReport<'_>, folder: Optio
     let mut note = |label, text: String| report.notes.push((label, first_with(&run, &text)));
     let point = &mut report.swept.points[row.cell];
     let is_first = point.runs.iter().all(|earlier| earlier.facts.verdict != row.facts.verdict);
-    match &run.outcome.verdict {
-        Verdict::Broken { violations } if is_first => {
-            note("broken", names.finding(&violations[0].finding));
-            report.replays.push(save_case(&run, folder).unwrap_or_else(|why| why.to_string()));
-        }
-        Verdict::CouldNotJudge(unjudged) if is_first => {
-            note("not judged", names.unjudged_reason(&unjudged.why))
-        }
-        _ => {}
+    if is_first && let Some(violation) = run.outcome.violations().first() {
+        note("broken", names.finding(&violation.finding));
+        report.replays.push(save_case(&run, folder).unwrap_or_else(|why| why.to_string()));
+    } else if is_first && let Some(unjudged) = run.outcome.unjudged() {
+        note("not judged", names.doubt(unjudged));
     }
     point.runs.push(run.row);
 }

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
@@ -9,6 +10,8 @@ use stormglass_format::scenario::{Override, Scenario};
 use stormglass_harness::case_file::{RUNS_FOLDER, safe_name};
 use stormglass_harness::help::heading;
 use stormglass_harness::output::Unwritable;
+use stormglass_runner::verdict::Verdict;
+use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::as_vertices;
 use stormglass_studies::campaign::Next;
@@ -27,7 +30,7 @@ use super::sweep::show::SweepReport;
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::progress::Progress;
-use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::command::result::{CommandResult, Error};
 use crate::figure::trade_off::Annotations;
 use crate::figure::{self, Drawing};
 use crate::plot::quantity;
@@ -90,7 +93,8 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
     let (mut job, mut notes) = (given.clone(), Vec::new());
     let needs_code = preset.as_ref().is_some_and(|preset| preset.job.needs.is_some());
     if !needs_code && given.topology.vertices.is_empty() {
-        job = as_vertices(&given, registry, &|file| inputs.load(file))?;
+        let setup = Setup::new(&Arc::new(job), registry, &|file| inputs.load(file), 0)?;
+        job = as_vertices(setup, registry, &|file| inputs.load(file))?;
         let text = "A model with the rates, costs and largest state of one run of the job, without \
                     its windows and services.";
         notes.push(("simulated", text.to_string()));
@@ -152,11 +156,8 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
         report.notes.push(("warning", text.into()));
     }
     let is_empty = cells.iter().all(|cell| cell.samples(drawing.measures()[0]).is_empty());
-    let mut result = report.show(Some(&folder), args.json);
-    if is_empty && result.exit == ExitStatus::Holds {
-        result.exit = ExitStatus::CouldNotJudge;
-    }
-    Ok(result)
+    let doubt = is_empty.then_some(Verdict::CouldNotJudge);
+    Ok(report.show(Some(&folder), args.json, doubt.as_slice()))
 }
 
 pub(super) fn default_seeds(job: &Scenario) -> Range<u64> {

@@ -245,7 +245,7 @@ fn report(
             count(total),
             path.display()
         );
-        return CommandResult::new(text, show::exit_status(&swept));
+        return CommandResult::new(text, show::exit_status(&swept, &[]));
     }
     let figure = manifest.figure.as_deref();
     let report = SweepReport {
@@ -257,7 +257,7 @@ fn report(
         notes: Vec::new(),
         replays: Vec::new(),
     };
-    let mut result = report.show(Some(path), is_json);
+    let mut result = report.show(Some(path), is_json, &[]);
     if !is_json {
         result.text += &Terminal::of_stdout().rerun("rerun", command);
     }

@@ -2,6 +2,7 @@
 //! the two.
 
 use serde::Serialize;
+use stormglass_harness::exit::ExitStatus;
 use stormglass_harness::output::to_json;
 use stormglass_inputs::rows::RowField;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -9,6 +10,8 @@ use stormglass_scenarios::outcome::rows::SinkRows;
 use stormglass_sql_plan::{SqlType, parse_type};
 use stormglass_verdict::checks::CheckKind;
 
+use crate::page::Terminal;
+use crate::report::Page;
 use crate::text::words::Names;
 
 /// Rises when a field of [`ResultJson`] is removed, or changes its type or meaning.
@@ -31,6 +34,19 @@ pub(crate) struct ResultJson<'a> {
 }
 
 impl ResultJson<'_> {
+    /// Returns the fields that follow from a short report.
+    pub(crate) fn new(page: &Page, seed: Option<u64>) -> Self {
+        ResultJson {
+            verdict: page.verdict,
+            passed: page.exit == ExitStatus::Holds,
+            summary: page.sentence.clone(),
+            report: page.text(Terminal::NONE),
+            seed: seed.map(|seed| seed.to_string()),
+            warnings: page.warnings(),
+            ..ResultJson::default()
+        }
+    }
+
     /// Returns the whole output. The fields of `details` follow the result, and have no version.
     pub(crate) fn document(self, details: &impl Serialize) -> String {
         to_json(&VersionedJson { version: VERSION, result: self, details })

@@ -1,6 +1,6 @@
 //! The start of an explanation: the expected beside the actual, and the first wrong component.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 use stormglass_api::ids::ComponentId;
@@ -11,14 +11,13 @@ use stormglass_studies::failure::explain::lives::wrong_tables;
 use stormglass_verdict::expectations::TableDifference;
 use stormglass_verdict::finding::Finding;
 
-use super::{LifeWriter, event_time, shortened};
+use super::{LifeWriter, event_time};
 use crate::page::{Terminal, labelled};
+use crate::text::difference::{self, TableDiff};
 use crate::text::words::{count, plural};
 
 /// Maximum number of wrong rows of a table in an explanation.
 const MAX_ROWS: usize = 4;
-/// Number of surplus rows among which the partner of a missing row is searched.
-const MAX_CANDIDATES: usize = 50;
 
 /// A statement about a component, with pairs of the expected and the actual.
 #[derive(Clone, Debug, Serialize)]
@@ -47,21 +46,7 @@ impl Difference {
 
 /// Puts each missing row beside the surplus row that is most like it, as `[expected, actual]`.
 pub(crate) fn paired(table: &TableDifference) -> Vec<[Option<&Vec<Value>>; 2]> {
-    let (mut surplus, mut pairs) = (VecDeque::from_iter(&table.surplus), Vec::new());
-    for row in &table.missing {
-        // Keys tend to come first, so the first columns decide a tie.
-        let same_columns =
-            |at: &usize| Vec::from_iter(row.iter().zip(surplus[*at]).map(|(a, b)| a == b));
-        let score = |at: &usize| {
-            (same_columns(at).into_iter().filter(|same| *same).count(), same_columns(at))
-        };
-        let best = (0..surplus.len().min(MAX_CANDIDATES)).rev().max_by_key(score);
-        let is_only_pair = table.missing.len() == 1 && table.surplus.len() == 1;
-        let best = best.filter(|at| is_only_pair || same_columns(at).contains(&true));
-        pairs.push([Some(row), best.and_then(|at| surplus.remove(at))]);
-    }
-    pairs.extend(surplus.into_iter().map(|row| [None, Some(row)]));
-    pairs
+    difference::paired([&table.missing[..], &table.surplus[..]], &[], Vec::as_slice)
 }
 
 impl LifeWriter<'_> {
@@ -147,18 +132,10 @@ impl LifeWriter<'_> {
             Some(same) => Some(&*same.fields),
             None => tables.find(|rows| rows.fields.len() == row.len()).map(|rows| &*rows.fields),
         };
-        let label = |at: usize| sink.map(|fields| fields[at].name.as_str());
-        (0..row.len()).map(|at| label(at).unwrap_or_default().to_string()).collect()
+        sink.into_iter().flatten().map(|field| field.name.clone()).collect()
     }
 
     fn table(&self, table: &TableDifference) -> Difference {
-        let row = |row: &Vec<Value>| {
-            let cells = self.columns(table.component, row).into_iter().zip(row);
-            let cell = |(name, value): (String, _)| {
-                format!("{name}{}{}", if name.is_empty() { "" } else { "=" }, self.value(value))
-            };
-            format!("({})", shortened(&Vec::from_iter(cells.map(cell)).join(", ")))
-        };
         let (component, pairs) = (self.names.component(table.component).to_string(), paired(table));
         let shown = if pairs.len() > MAX_ROWS {
             format!(", of which these are the first {}", count(MAX_ROWS as u64))
@@ -173,10 +150,15 @@ impl LifeWriter<'_> {
         let pairs = pairs.into_iter().take(MAX_ROWS).map(|both| {
             let has_copies = both.iter().flatten().any(|row| table.miscounted.contains(*row));
             let absent = if has_copies { "one copy less of this row" } else { "no such row" };
-            let [expected, actual] = both.map(|values| values.map_or(absent.to_string(), row));
-            Pair { expected, actual }
+            let mut diff = TableDiff::of_sink(self.names.script, &component);
+            diff.columns = self.columns(table.component, both[1].or(both[0]).expect("one exists"));
+            let rows = both
+                .map(|row| Vec::from_iter(row.into_iter().flatten().map(|cell| self.value(cell))));
+            let [expected, actual] = diff.sides([&rows[0], &rows[1]]);
+            let or_absent = |side: usize, text| both[side].map_or(absent.to_string(), |_| text);
+            Pair { expected: or_absent(0, expected), actual: or_absent(1, actual) }
         });
-        Difference { component, sentence, pairs: pairs.collect() }
+        Difference { pairs: pairs.collect(), component, sentence }
     }
 
     /// Describes the cells in which two states differ, once for each state.

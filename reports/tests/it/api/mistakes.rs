@@ -102,7 +102,7 @@ fn an_aggregating_sink_does_not_count_floats_as_zero() {
     let simulation =
         Simulation::set("word-count", &[&settings[..], &["input.words.count=50"]].concat());
     let page = simulation.with(Registry::default().with("halves", halves)).run(0).page;
-    assert!(page.starts_with("not judged: publish adds up the last field"), "{page}");
+    assert!(page.starts_with("not judged: publish fails: it adds up the last field"), "{page}");
 }
 
 #[test]

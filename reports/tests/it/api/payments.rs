@@ -145,3 +145,30 @@ fn snapshots_show_a_cent_an_interval_and_a_removed_fault() {
         assert!(text.contains("story.txt (-) differs") && !text.contains("rows.txt"), "{setting}");
     }
 }
+
+#[test]
+#[ignore = "slow: three searches"]
+fn a_sink_that_loses_rows_breaks_no_loss_and_not_progress() {
+    let folder = folder("no-loss");
+    for variant in ["no-recommit", "abort-others", "commit-last"] {
+        let job = format!("./swarm.toml --set services.vault.variant={variant}");
+        let run = |seed| command(&folder, &format!("run {job} --seed {seed} --case ./it.json"));
+        let text = (0..40).map(run).find(|text| text.starts_with("broken")).expect(variant);
+        assert!(text.starts_with("broken: no-loss") && !text.contains("progress"), "{text}");
+    }
+}
+
+#[test]
+fn a_sink_that_never_aborts_gets_a_warning() {
+    let folder = folder("never-abort");
+    let crash = "fault=[{on={event='pre-committed',nth=5},crash={who='pre-committed-sink'}}]";
+    for (variant, warns) in [("never-abort", true), ("right", false)] {
+        let line =
+            format!("run ./pay.toml -s 1 --set {crash} --set services.vault.variant={variant}");
+        let text = command(&folder, &line);
+        assert!(
+            text.starts_with("holds") && text.contains("prepared transaction") == warns,
+            "{text}"
+        );
+    }
+}

@@ -127,6 +127,7 @@ fn the_command_line_compares_and_accepts() {
         output.out
     };
     write_sales(&folder, 5);
+    run("--accept --set 'thresholds=[\"latency.max < 1us\"]'", 1, "threshold");
     run("", 1, "changed: kept/rows.txt does not exist yet");
     let story = run("--accept --story", 0, "fault 1 ");
     assert_eq!(story, folder.read("kept/story.txt"));

@@ -32,7 +32,7 @@ fn a_remedy_is_written_and_is_clear() {
 fn a_finding_is_replayed_and_explained() {
     let folder = Folder::new("check-replay");
     assert_prints(&folder, "check example-ttl.sql --seeds 60 --out o -v", 1, "(operator: ");
-    assert_prints(&folder, "replay o/receipts-ttl.json", 1, "reproduced: same rows");
+    assert_prints(&folder, "replay o/receipts-ttl.json", 1, "reproduced: same digest");
     assert_prints(&folder, "explain o/receipts-ttl.json", 1, "finds its state expired");
     assert_prints(&folder, "replay o/receipts-ttl.json --timeline", 64, "without a cluster");
     assert_prints(&folder, "shrink o/receipts-ttl.json", 64, "already shrunk");
@@ -125,7 +125,7 @@ fn a_replay_in_another_order_leaves_a_row_of_a_join() {
     folder.write("job.sql", &BOATS.replace("side INT);", jdbc));
     assert_prints(&folder, "check job.sql --seeds 150 --out o", 1, "hazard: recovery in places");
     let page = folder.shell("stormglass replay o/places-recovery.json").out;
-    assert!(page.contains("reproduced: same rows"), "{page}");
+    assert!(page.contains("reproduced: same digest"), "{page}");
     assert_eq!(page.matches("sources or partitions in another order").count(), 1, "{page}");
 }
 
@@ -281,7 +281,7 @@ fn expected_changes_are_those_of_a_right_run() {
     let script = "SET 'table.exec.state.ttl' = '1 h'; CREATE TABLE t (k INT);
         SELECT op, n FROM TO_CHANGELOG((SELECT COUNT(*) n FROM t))";
     folder.write("job.sql", script);
-    assert_prints(&folder, "check job.sql --seeds 10", 1, "expected  UPDATE_AFTER   2");
+    assert_prints(&folder, "check job.sql --seeds 10", 1, r#"(op="UPDATE_AFTER", n=2)"#);
 }
 
 #[test]
@@ -319,4 +319,34 @@ fn json_of_other_shapes_is_tried_on_variants() {
         folder.write("job.sql", &format!("CREATE TABLE t (s STRING); SELECT JSON_STRING({query}"));
         assert_prints(&folder, "check job.sql --seeds 10", 0, text);
     }
+}
+
+#[test]
+fn rows_that_share_a_key_are_shown_as_lost_and_kept() {
+    let folder = Folder::new("check-collision");
+    let script = "CREATE TABLE orders (id INT, shop INT, amount INT);
+        CREATE TABLE db (id INT PRIMARY KEY NOT ENFORCED, amount INT, loaded TIMESTAMP_LTZ(3));
+        INSERT INTO db SELECT id, amount, NOW() FROM orders";
+    folder.write("job.sql", script);
+    folder.write("orders.csv", "id,shop,amount\n1,1,10\n1,1,20\n");
+    for command in ["check job.sql --seeds 20", "run job.sql --input orders=orders.csv"] {
+        let page = folder.shell(&format!("stormglass {command}")).out;
+        let [lost, kept] = ["lost ", "kept "].map(|label| {
+            let row = page.lines().find_map(|line| line.trim().strip_prefix(label));
+            Vec::from_iter(row.expect(&page).trim().split(", "))
+        });
+        assert!(lost[0] == kept[0] && lost[1] != kept[1], "{page}");
+        assert!(lost[1].starts_with("amount="), "{page}");
+    }
+}
+
+#[test]
+fn a_warning_names_the_line_of_the_first_insert_of_a_set() {
+    let folder = Folder::new("check-set");
+    let script = "CREATE TABLE t (id INT, a INT);
+        CREATE TABLE o (id INT PRIMARY KEY NOT ENFORCED, a INT);
+        EXECUTE STATEMENT SET BEGIN
+        INSERT INTO o SELECT * FROM t; END";
+    folder.write("job.sql", script);
+    assert_prints(&folder, "check job.sql --seeds 20", 1, "line 4: Flink 2.3 needs ON CONFLICT");
 }

@@ -108,7 +108,7 @@ fn a_sample_adds_hazards_and_hides_none() {
     folder.write("t.jsonl", &(event(1, 1, "01 10:00:00") + &event(2, 2, "05 10:00:00")));
     let rare = format!("{TTL} SELECT COUNT(*) FROM t WHERE k * k - k = 22188810");
     assert_check(&folder, &rare, &format!("{SAMPLE} --out o"), 1, "4 d later");
-    assert_prints(&folder, "replay o/publish-ttl.json", 1, "reproduced: same rows");
+    assert_prints(&folder, "replay o/publish-ttl.json", 1, "reproduced: same digest");
     let last = "SELECT LAST_VALUE(v) FROM t WHERE k * k - k = 22188810
         GROUP BY TUMBLE(ts, INTERVAL '30' DAY)";
     assert_check(&folder, last, SAMPLE, 1, "one partition is read after the others");

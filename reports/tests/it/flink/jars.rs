@@ -122,6 +122,42 @@ fn lines_that_a_sink_writes_in_close_are_compared() {
 
 #[test]
 #[ignore = "slow: JVMs"]
+fn missing_and_repeated_lines_are_judged_apart() {
+    let Some(project) = Project::new("batches", &FLINK_2) else { return };
+    let run = |options: &str| project.run("mistakes.Batches", options);
+    assert_names(&run("--allow repeated-rows"), 1, &["loses rows", "missing-rows:ledger"]);
+    assert_says(&run("-- flushes"), 1, "repeated-rows:ledger");
+    assert_says(&run("--allow repeated-rows:ledger -- flushes"), 0, "repeated");
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
+fn the_first_line_says_where_the_tested_path_ends() {
+    let Some(project) = Project::new("path", &FLINK_2) else { return };
+    let replaced = project.run("mistakes.Batches", "--replace ledger");
+    assert_says(&replaced, 0, "only up to the input of ledger");
+    project.folder.shell("seq 0 299 > numbers.txt");
+    let options = format!("{} --input numbers=numbers.txt -- NONE", project.kafka_options());
+    let names = ["only up to the input of out", "DeliveryGuarantee.NONE"];
+    assert_names(&project.run("right.KafkaCounts", &options), 0, &names);
+    assert_says(&project.run("right.NoRows", ""), 0, "untested, because no sink got a row");
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
+fn a_short_sample_holds_unless_its_source_has_no_watermarks() {
+    let Some(project) = Project::new("watermarks", &FLINK_1) else { return };
+    project.folder.shell("seq 0 59 > numbers.txt");
+    let options = format!("{} --input numbers=numbers.txt", project.kafka_options());
+    let run = |variant| project.run("mistakes.NoWatermarks", &format!("{options} -- {variant}"));
+    assert_names(&run("none"), 1, &["no watermark", "stuck-watermark:out"]);
+    assert_says(&run("assigned"), 0, "released 10 of 10 rows");
+    let bounded = run("bounded");
+    assert!(bounded.code == Some(0) && !bounded.out.contains("released"), "{}", bounded.out);
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
 fn nothing_is_sent_after_a_stopping_savepoint() {
     let Some(project) = Project::new("stop", &FLINK_2) else { return };
     project.pack("job.jar", "unjudged.EmitsAfterStop");
@@ -224,7 +260,6 @@ fn what_cannot_be_compared_is_not_judged() {
         ("ReadsClock", ["(ReadsClock)", "clock"]),
         ("DrawsRandom", ["(DrawsRandom)", "random"]),
         ("OwnThread", ["(OwnThread)", "thread"]),
-        ("NoRows", ["300", "no sink got"]),
     ] {
         assert_names(&project.run(&format!("unjudged.{job}"), ""), 2, &names);
     }
@@ -335,6 +370,12 @@ fn a_new_project_holds_until_its_update_is_deleted() {
         project.stormglass(&format!("run job.jar --seed 1 --input orders=shop/orders.jsonl{kafka}"))
     };
     assert_says(&run(), 0, "holds");
+    let options = format!("--snapshot . --accept{}", project.kafka_options());
+    project.stormglass(&format!("run job.jar --input orders=shop/orders.jsonl {options}"));
+    for name in ["rows.txt", "story.txt"] {
+        let path = std::path::Path::new("templates/java/src/test/snapshots").join(name);
+        crate::stored::check("snapshots", &path, &project.folder.read(name)).unwrap();
+    }
     let source = "shop/src/main/java/example/OrderCounts.java";
     project.folder.write(source, &project.folder.read(source).replace("state.update(count);", ""));
     assert_names(&run(), 1, &["CountOrders", "`update`"]);

@@ -94,7 +94,7 @@ fn rows_that_are_lost_after_idleness_have_a_cause_and_remedies_that_work() {
     let folder = Folder::new("mistakes-idle-race");
     write_lines(&folder, "t", (0..8).map(|id| json!({"id": id, "ms": START_MS + id * 3_600_000})));
     folder.write("job.sql", job);
-    assert_says(&folder.shell(RUN), 0, &["late record", "idle-race"]);
+    assert_says(&folder.shell(RUN), 1, &["late-rows", "idle-race"]);
     assert_says(&folder.shell("stormglass check job.sql -s 3"), 0, &["idle-race"]);
     for (wrong, right) in [("'2'", "'1'"), ("'1 min'", "'2 h'"), ("BY id,", "BY")] {
         folder.write("job.sql", &job.replace(wrong, right));

@@ -369,8 +369,12 @@ fn nothing_in_a_file_of_rows_is_silently_ignored() {
     let (folder, run) = (job("ignored", statements), "stormglass run job.sql --input t=t.jsonl");
     let lines = [r#"{"id":1,"ts":"2024-03-01 10:00:00Z","o":7}"#, "junk", r#"{"id":2,"n":"x"}"#];
     folder.write("t.jsonl", &lines.join("\n"));
-    assert_shows(&folder.shell(run), 0, &["drops 1 record and puts nulls into 1", "column `o`"]);
-    assert_shows(&folder.shell(&format!("{run} --rows -")), 0, &["2024-03-01", "2026-01-01"]);
+    assert_shows(&folder.shell(run), 1, &["1 record lost", "1 record altered", "column `o`"]);
+    assert_shows(
+        &folder.shell(&format!("{run} --allow parse-errors --rows -")),
+        0,
+        &["2024-03-01", "2026-01-01"],
+    );
     folder.write("t.jsonl", r#"{"id":"x"}"#);
     assert_shows(&folder.shell(run), 64, &["`id` is INT, not"]);
 }

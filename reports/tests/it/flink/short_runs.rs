@@ -62,7 +62,11 @@ fn differing_rows_are_listed() {
     folder.write("n.jsonl", r#"{"page": "a", "n": 4}"#);
     let run =
         "stormglass run job.sql --input clicks=clicks.jsonl --set expected-rows.counts=n.jsonl";
-    assert_short(&folder.shell(run), 1, &["missing {", "unexpected {"]);
+    assert_short(
+        &folder.shell(run),
+        1,
+        &[r#"expected (page="a", n=4)"#, r#"actual (page="a", n="#],
+    );
 }
 
 #[test]

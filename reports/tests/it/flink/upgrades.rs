@@ -38,7 +38,7 @@ fn the_exit_code_follows_the_effects() {
     let having = [JOB, "BY k", "BY k HAVING SUM(a) > 4"];
     upgrade(folder, having, &[], 1, "at submission");
     upgrade(folder, having, &[IGNORE], 1, "outdated sink o");
-    upgrade(folder, having, &[IGNORE, "--allow", "outdated", "-v"], 0, "dropped   Writer o");
+    upgrade(folder, having, &[IGNORE, "--allow", "outdated", "-v"], 0, "dropped  Writer o");
     let filtered = JOB.replace("GROUP", "WHERE a > 0 GROUP");
     upgrade(folder, [&filtered, "a > 0", "a > 5"], &[], 0, "built with (t.a > 0), not (t.a > 5)");
     upgrade(folder, [&filtered, "WHERE a > 0", ""], &[IGNORE], 1, "state is replayed");
@@ -63,7 +63,7 @@ fn a_finding_is_replayed_and_explained() {
     upgrade(folder, [JOB, "SUM(a)", "SUM(a + 1)"], &["--case", "case.json"], 1, "case.json");
     for command in ["replay", "explain"] {
         let output = folder.run(&[command, "case.json"]);
-        assert!(output.code == Some(1) && output.out.contains("same rows"), "{}", output.out);
+        assert!(output.code == Some(1) && output.out.contains("same digest"), "{}", output.out);
     }
 }
 

@@ -114,6 +114,7 @@ fn a_job_without_a_trade_off_is_refused_with_the_reason() {
     for (arguments, reason) in [
         ("--set input.rate=6/s", "no time to catch up"),
         ("--set topology.vertices.total.state=0B --figure recovery-by-state-size", "no state"),
+        ("--set recovery=active-replication --set cluster.workers=2", "try --figure"),
         ("--mtbf 0s", "greater than 0"),
     ] {
         let output = folder.shell(&format!("stormglass plot job.toml {arguments}"));
@@ -136,4 +137,19 @@ fn the_worst_case_of_the_advice_is_reached_by_a_run() {
     // By hand, the overhead at 20 s is 7.7 %.
     let overhead = today["lost_per_day"].as_f64().unwrap() / 86_400.0;
     assert!((overhead / 0.077 - 1.0).abs() < 0.1, "{overhead}");
+}
+
+/// The files of remote checkpoints hold up to ten versions of each of the 20 rows.
+#[test]
+#[ignore = "slow: a few seconds"]
+fn the_model_of_remote_state_has_each_row_once() {
+    let job = "name = 'remote'
+        topology.name = 'word-count'
+        input = { rate = '50/s', words = { count = 600, vocabulary = 20, skew = 0.0 } }
+        checkpoint.interval = '1s'
+        state = { backend = 'remote', cache = 5, bytes-per-key = '100kB' }";
+    let folder = folder_with("model-remote", job);
+    json(&folder, "advise job.toml --mtbf 1h -o out");
+    let model = folder.read("out/today.toml");
+    assert!(model.contains("2MB"), "{model}");
 }

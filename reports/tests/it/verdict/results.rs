@@ -132,7 +132,7 @@ fn each_of_several_causes_has_its_own_rows() {
     assert_eq!(differing_rows(&folder, "job.toml"), expected);
     expect(&folder, "job.toml --allow ttl", 1, "hazard: sink-key leaves 3 rows wrong in o;");
     expect(&folder, "job.toml --allow sink-key", 1, "hazard: ttl leaves 3 rows wrong in o, p;");
-    let page = expect(&folder, "job.toml --allow ttl --allow sink-key", 0, "replays make");
+    let page = expect(&folder, "job.toml --allow ttl,sink-key,late-rows", 0, "replays make");
     assert!(page.contains("late rows make 4 visible rows of o, p differ"), "{page}");
 }
 
@@ -152,11 +152,14 @@ fn a_stale_row_from_a_late_version_is_not_the_meaning() {
         rows.map(|(k, rate, at)| json!({"k": k, "rate": rate, "ts": time(at)})),
         "",
     );
-    assert!(!expect(&folder, "job.toml", 0, "late rows make 1 visible row").contains(MEANS));
+    assert!(
+        !expect(&folder, "job.toml --allow late-rows", 0, "late rows make 1 visible row")
+            .contains(MEANS)
+    );
 }
 
 #[test]
-fn a_script_without_rows_is_judged_only_if_none_are_expected() {
+fn a_script_without_rows_is_untested_unless_none_are_expected() {
     let folder = insert(
         "no_rows",
         "",
@@ -164,7 +167,7 @@ fn a_script_without_rows_is_judged_only_if_none_are_expected() {
         "SELECT k FROM t WHERE v > 0",
     );
     add_records(&folder, [json!({ "k": 1, "w": 1 })], "");
-    expect(&folder, "job.toml", 2, "not judged: no sink got a row");
+    expect(&folder, "job.toml", 0, "untested, because no sink got a row");
     expect(&folder, "job.toml --set expected-rows.o=none", 0, MEANS);
 }
 
@@ -245,10 +248,44 @@ fn a_window_that_outlasts_the_run_is_named_if_it_has_rows() {
         GROUP BY TUMBLE(p, INTERVAL '1' MINUTE)";
     let folder = insert("open_window", "", "(n BIGINT) WITH ('connector' = 'print')", query);
     add_records(&folder, [1, 2].map(|v| json!({ "v": v })), "");
-    expect(&folder, "job.toml", 2, "the run ended before a window of");
+    expect(&folder, "job.toml", 0, "the input is shorter than a window of");
     expect(&folder, "job.toml --set topics.t.rate=90/h", 0, "holds");
-    add_records(&folder, [json!({ "v": 0 })], "");
-    expect(&folder, "job.toml", 2, "check the formats, the filters");
+    add_records(&folder, [0, 0, 0].map(|v| json!({ "v": v })), "");
+    expect(&folder, "job.toml --set topics.t.rate=90/h", 0, "check the formats, the filters");
+}
+
+#[test]
+fn a_script_that_each_release_refuses_does_not_hold() {
+    let sink = "(k INT, day INT) WITH ('connector' = 'print')";
+    let folder = insert("refused", "", sink, "SELECT k, v FROM t");
+    expect(&folder, "job.sql", 2, "`day` is a reserved word; `--allow flink-refusal`");
+    expect(&folder, "job.sql --allow flink-refusal", 0, "Flink refuses the script");
+    let sink = "(a INT, b INT, c INT, d INT, e INT, f INT) WITH ('connector' = 'print')";
+    let query = "SELECT k, v, k + 1, k + 2, k + 3, k + 4 FROM t
+        QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) = 1";
+    let folder = insert("refused_by_planner", "", sink, query);
+    expect(&folder, "job.sql", 2, "and on 1.20");
+    expect(&folder, "job.sql --flink-version 2.3", 2, "qualify-six-columns");
+}
+
+#[test]
+fn the_guarantee_ends_at_an_unknown_connector() {
+    let folder = insert("stand_in", "", "(k INT) WITH ('connector' = 'http')", "SELECT k FROM t");
+    expect(&folder, "job.sql", 0, "at-least-once only up to the input of o");
+}
+
+#[test]
+fn rows_that_only_the_end_of_a_sample_releases_are_counted() {
+    let text = format!(
+        "CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {KAFKA};
+         CREATE TABLE o (k INT, n BIGINT) {JDBC};
+         INSERT INTO o SELECT k, COUNT(*) FROM t GROUP BY k, TUMBLE(ts, INTERVAL '8' SECOND)"
+    );
+    let folder = script("released_rows", &text);
+    add_records(&folder, [3, 9, 17].map(|at| json!({ "k": 1, "ts": time(at) })), "");
+    expect(&folder, "job.toml", 0, "the end of the sample has released 1 of 3 rows");
+    add_records(&folder, [3, 4].map(|at| json!({ "k": 1, "ts": time(at) })), "");
+    expect(&folder, "job.toml", 0, "o has rows only because the sample ends");
 }
 
 #[test]
@@ -338,7 +375,7 @@ fn an_endless_input_leaves_only_the_waiting_rows_open() {
     let folder = script("waiting_rows", &text);
     let records = [3, 4, 9, 5, 10, 17].map(|at| json!({ "k": 1, "ts": time(at) }));
     add_records(&folder, records, "input.endless = true");
-    expect(&folder, "job.toml", 0, "leave 2 of 6 cells open");
+    expect(&folder, "job.toml --allow late-rows", 0, "leave 2 of 6 cells open");
     assert_eq!(differing_rows(&folder, "job.toml"), json!({ "late-rows": 1 }));
 }
 
@@ -355,7 +392,8 @@ fn a_sink_is_compared_with_the_records_that_a_queue_has_left() {
          fault = [{{ at = '40%', crash.who = 'worker-of:t' }}]"
     );
     folder.write("job.toml", &scenario);
-    expect(&folder, "job.toml", 0, &format!("{MEANS}, given the removal"));
+    expect(&folder, "job.toml", 1, "hazard: dead-letters");
+    expect(&folder, "job.toml --allow dead-letters", 0, &format!("otherwise {MEANS}"));
     let planted = differing_rows(&folder, "job.toml --bug retraction-ignored");
     assert!(planted["unexplained"].as_u64() > Some(0));
 }
@@ -379,17 +417,17 @@ fn a_killed_job_skips_no_record_and_claims_only_what_it_has_committed() {
     expect(&folder, "job.toml --bug restore-one-too-far", 1, "was next");
 }
 
-const SHORT_QUEUE: &str =
-    "job.toml --set services.broker.kind=rabbitmq --set services.broker.queue.max-length=1";
+const SHORT_QUEUE: &str = "job.toml --set services.broker.kind=rabbitmq \
+    --set services.broker.queue.max-length=1 --allow dead-letters";
 
 #[test]
 fn runs_and_campaigns_count_removed_records() {
     let folder =
         crashing_job("removed_count", "(k INT) WITH ('connector' = 'paimon')", "SELECT k FROM t");
-    let page = expect(&folder, &format!("{SHORT_QUEUE} --rows o.jsonl"), 0, "given the removal");
+    let page = expect(&folder, &format!("{SHORT_QUEUE} --rows o.jsonl"), 0, "(dead-letters)");
     let rows = folder.read("o.jsonl").lines().count();
-    let removal = format!("a queue has removed {} of 20 records", 20 - rows);
-    assert!(page.contains(&format!("{removal}; {rows} other records checked")), "{page}");
+    let removal = format!("{} records lost", 20 - rows);
+    assert!(page.contains(&removal), "{page}");
     let campaign = folder.shell(&format!("stormglass campaign {SHORT_QUEUE} --seeds 1"));
     assert!(flat(&campaign.out).contains(&removal), "{}", campaign.out);
 }
@@ -451,7 +489,10 @@ fn a_large_input_is_evaluated_only_for_a_reason() {
     for (last, text) in [("", "the plan was checked on 2,000"), ("5\n", "late rows make 1 visible")]
     {
         let folder = super::query("large_input", sql, &format!("{punctual}{last}"));
-        assert!(!expect(&folder, "q.toml --set input.rate=10k/s", 0, text).contains(MEANS));
+        assert!(
+            !expect(&folder, "q.toml --set input.rate=10k/s --allow late-rows", 0, text)
+                .contains(MEANS)
+        );
     }
 }
 

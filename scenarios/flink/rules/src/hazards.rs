@@ -71,7 +71,9 @@ impl HazardKind {
 
     /// Whether the `allowed` names and ids accept this hazard in a sink.
     pub fn is_allowed(self, sink: &str, allowed: &[String]) -> bool {
-        allowed.iter().any(|name| name == self.name() || *name == self.id(sink))
+        // A limit applies to the count in the user's data, which a run judges.
+        let mut ids = allowed.iter().filter_map(|entry| entry.split('=').next());
+        ids.any(|id| id == self.name() || id == self.id(sink))
     }
 }
 

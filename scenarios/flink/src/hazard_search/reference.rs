@@ -109,6 +109,15 @@ impl<'a> SinkReference<'a> {
         meaning.difference(&surplus(found, &RowCounts::new(), &self.unstable))
     }
 
+    /// Returns the rows that have lost their key to a row that differs in more than the clock and
+    /// random numbers.
+    pub(super) fn displaced(&self, meaning: &Meaning, found: &RowCounts) -> RowCounts {
+        let mut lost = meaning.displaced_rows(found);
+        let stable = |row: &Row| masked(row, &self.unstable);
+        lost.retain(|row, _| found.keys().all(|kept| stable(kept) != stable(row)));
+        lost
+    }
+
     /// Returns the retractions that a reader cannot match, and the rows that they leave behind.
     pub(super) fn unmatched(&self, found: &RowCounts) -> RowCounts {
         let retractions = found.iter().filter(|(_, times)| **times < 0 && self.retracts_whole_rows);

@@ -231,11 +231,7 @@ impl<'a> Subject<'a> {
         if has_expired && wrong.is_empty() && !meaning.is_exact() && !deviates {
             wrong = self.changed_by_expiry(&input, meaning, &found)?;
         }
-        let displaced = meaning.key_conflicts().into_iter().flat_map(|mut rivals| {
-            rivals.remove(rivals.iter().position(|row| found.contains_key(row)).unwrap_or(0));
-            rivals
-        });
-        let displaced = displaced.map(|row| (row, -1)).collect();
+        let displaced = self.reference.displaced(meaning, &found);
         Ok(Comparison {
             has_wrong_values: !wrong.is_empty(),
             wrong: if wrong.is_empty() { self.reference.unmatched(&found) } else { wrong },

@@ -1,21 +1,29 @@
-//! The verdict on a script, from the checks of its sinks.
+//! The findings, doubts and warnings about a script, from the checks of its sinks.
 
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard, sink_hazards};
 use stormglass_format::scenario::ScenarioScript;
+use stormglass_runner::verdict::Verdict;
 
-use super::{CheckTrial, CommitFinding, SinkCheck};
+use super::{CheckFinding, CheckTrial, CommitFinding, SinkCheck};
 
-/// The first of these that applies.
+impl CheckFinding {
+    /// Returns the verdict that this finding would give alone.
+    pub fn verdict(&self, allowed: &[String]) -> Verdict {
+        if self.violation.is_some() || self.blame.is_on_flink() {
+            Verdict::Broken
+        } else if self.kind().is_none() {
+            Verdict::CouldNotJudge
+        } else if self.is_allowed(allowed) {
+            Verdict::Holds
+        } else {
+            Verdict::Hazard
+        }
+    }
+}
+
+/// A reason why a search may have missed hazards.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CheckVerdict {
-    /// An operator or a plan of Stormglass differs from its reference.
-    Broken,
-    /// Flink has wrong rows or fails, and no hazard explains it.
-    Defect,
-    /// A case shows a hazard that is not allowed.
-    Hazard,
-    /// Rows are wrong, and no hazard explains them.
-    Unexplained,
+pub enum SearchGap {
     /// The search on Flink has ended early, for this reason.
     Obstacle(String),
     /// No case had rows in this sink that could be compared.
@@ -23,13 +31,7 @@ pub enum CheckVerdict {
     /// More cases failed, or had no expected rows, than were compared.
     TooFewCases,
     /// No case of a trial could be compared, and its hazard is not allowed.
-    EmptyTrial {
-        sink: String,
-        trial: CheckTrial,
-    },
-    /// There are warnings, or some rows fail the job.
-    Warning,
-    Clear,
+    EmptyTrial { sink: String, trial: CheckTrial },
 }
 
 /// A way to go wrong that no case shows, or that loses nothing.
@@ -51,14 +53,13 @@ pub enum CheckWarning {
     },
 }
 
-/// Judges a script, for which the user accepts the `allowed` hazards. `defects` are those of Flink
-/// that deserve a warning.
-pub fn judge(
+/// Returns the warnings, except those about `allowed` hazards. `defects` are those of Flink.
+pub fn check_warnings(
     script: &ScenarioScript,
     sinks: &[SinkCheck],
     allowed: &[String],
     defects: Vec<FlinkDefect>,
-) -> (CheckVerdict, Vec<CheckWarning>) {
+) -> Vec<CheckWarning> {
     let defects = defects.into_iter().map(CheckWarning::Defect);
     let unshown = sinks.iter().flat_map(|sink| &sink.unshown);
     let unshown = unshown.filter(|hazard| !hazard.kind.is_allowed(&hazard.sink, allowed)).cloned();
@@ -82,36 +83,20 @@ pub fn judge(
         CommitFinding::UnknownLength => None,
         finding => Some(CheckWarning::Commit { sink: check.sink.clone(), finding }),
     }));
-    let findings = || sinks.iter().flat_map(SinkCheck::serious_findings);
-    let verdict = if findings().any(|finding| finding.violation.is_some()) {
-        CheckVerdict::Broken
-    } else if findings().any(|finding| finding.blame.is_on_flink()) {
-        CheckVerdict::Defect
-    } else if findings().any(|finding| finding.kind().is_some() && !finding.is_allowed(allowed)) {
-        CheckVerdict::Hazard
-    } else if findings().any(|finding| finding.kind().is_none()) {
-        CheckVerdict::Unexplained
-    } else if let Some(verdict) = search_gap(sinks, allowed) {
-        verdict
-    } else if warnings.is_empty() && sinks.iter().all(|sink| sink.failures.is_empty()) {
-        CheckVerdict::Clear
-    } else {
-        CheckVerdict::Warning
-    };
-    (verdict, warnings)
+    warnings
 }
 
 /// Returns the reason why the search may have missed hazards, also if it has found others.
-pub fn search_gap(sinks: &[SinkCheck], allowed: &[String]) -> Option<CheckVerdict> {
+pub fn search_gap(sinks: &[SinkCheck], allowed: &[String]) -> Option<SearchGap> {
     let mostly_fails =
         |sink: &SinkCheck| sink.failures.iter().any(|(.., failed)| *failed > sink.cases());
     if let Some(why) = sinks.iter().find_map(|sink| sink.obstacle.clone()) {
-        Some(CheckVerdict::Obstacle(why))
+        Some(SearchGap::Obstacle(why))
     } else if let Some(empty) = sinks.iter().find(|sink| sink.cases() == 0) {
-        Some(CheckVerdict::NoRows(empty.sink.clone()))
+        Some(SearchGap::NoRows(empty.sink.clone()))
     } else if sinks.iter().any(mostly_fails) || sinks.iter().any(SinkCheck::is_mostly_undetermined)
     {
-        Some(CheckVerdict::TooFewCases)
+        Some(SearchGap::TooFewCases)
     } else {
         sinks.iter().find_map(|sink| empty_trial(sink, allowed))
     }
@@ -148,7 +133,7 @@ pub fn stale_allowances<'a>(
     allowed.iter().filter(is_stale).map(String::as_str).collect()
 }
 
-fn empty_trial(check: &SinkCheck, allowed: &[String]) -> Option<CheckVerdict> {
+fn empty_trial(check: &SinkCheck, allowed: &[String]) -> Option<SearchGap> {
     // A verdict assumes that no row is late.
     let is_allowed = |trial: CheckTrial| {
         trial == CheckTrial::LateRow
@@ -156,5 +141,5 @@ fn empty_trial(check: &SinkCheck, allowed: &[String]) -> Option<CheckVerdict> {
     };
     let &(trial, _) =
         check.tried.iter().find(|&&(trial, cases)| cases == 0 && !is_allowed(trial))?;
-    Some(CheckVerdict::EmptyTrial { sink: check.sink.clone(), trial })
+    Some(SearchGap::EmptyTrial { sink: check.sink.clone(), trial })
 }

@@ -389,10 +389,8 @@ impl Twin {
             };
             self.add(key, value, &origin, false);
         }
-        if self.options.value(table::STATE_BACKEND).is("embedded") {
-            if changed_share(job).is_some() {
-                self.set("state.incremental", true, "checkpointed_size is below state_size");
-            }
+        if self.options.value(table::STATE_BACKEND).is("embedded") && changed_share(job).is_some() {
+            self.set("state.incremental", true, "checkpointed_size is below state_size");
             self.set("state.max-files", 1_000_u16, "RocksDB compacts its files one by one");
         }
         let sentence = text(&job.get("/config")["execution-config"]["restart-strategy"]);

@@ -23,8 +23,9 @@ pub struct RowChanges {
     pub totals: [usize; 2],
     pub gone: Vec<Vec<Value>>,
     pub added: Vec<Vec<Value>>,
-    /// Old and new rows that agree in the key of the sink or group, or in the unchanged columns.
-    pub changed: Vec<[Vec<Value>; 2]>,
+    /// The columns by which old and new rows belong together: the key of the sink or group, or
+    /// else those that are unchanged. Empty if there are none.
+    pub key: Vec<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -41,13 +42,7 @@ fn project(row: &[Value], columns: &[usize]) -> Vec<Value> {
 
 impl RowChanges {
     pub fn is_empty(&self) -> bool {
-        self.gone.is_empty() && self.added.is_empty() && self.changed.is_empty()
-    }
-
-    /// Returns the names of the columns in which the `changed` rows differ.
-    pub fn changed_columns(&self) -> Vec<&str> {
-        let differs = |at: &usize| self.changed.iter().any(|[old, new]| old[*at] != new[*at]);
-        (0..self.columns.len()).filter(differs).map(|at| self.columns[at].as_str()).collect()
+        self.gone.is_empty() && self.added.is_empty()
     }
 
     fn new(names: [Vec<String>; 2], key: Option<&[usize]>, tables: [RowCounts; 2]) -> RowChanges {
@@ -75,7 +70,7 @@ impl RowChanges {
             })
         };
         let key = key.filter(is_unique);
-        rows.pair_by(&key.unwrap_or_else(|| rows.unchanged_columns()));
+        rows.key = key.unwrap_or_else(|| rows.unchanged_columns());
         rows
     }
 
@@ -90,23 +85,6 @@ impl RowChanges {
             old == new
         };
         (0..self.columns.len()).filter(is_unchanged).collect()
-    }
-
-    fn pair_by(&mut self, key: &[usize]) {
-        if key.is_empty() {
-            return;
-        }
-        let mut by_key = BTreeMap::<_, Vec<_>>::new();
-        for row in self.gone.drain(..).rev() {
-            by_key.entry(project(&row, key)).or_default().push(row);
-        }
-        for row in std::mem::take(&mut self.added) {
-            match by_key.get_mut(&project(&row, key)).and_then(Vec::pop) {
-                Some(old) => self.changed.push([old, row]),
-                None => self.added.push(row),
-            }
-        }
-        self.gone = by_key.into_values().flatten().collect();
     }
 }
 

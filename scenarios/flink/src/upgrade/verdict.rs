@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use stormglass_api::value::Value;
+use stormglass_runner::verdict::{Verdict, decide};
 use stormglass_sim::settings::suggest;
 use stormglass_sql_plan::Script;
 
@@ -37,9 +38,9 @@ impl UpgradeAllowance {
     }
 }
 
-/// The first of these that applies.
+/// A failure of a start, a doubt about it, or the claim that holds without either.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StartVerdict {
+pub enum StartFinding {
     /// Stormglass differs from its references in this way.
     Broken(String),
     Refused(RefusalPhase),
@@ -128,8 +129,8 @@ impl UpgradeFindings {
         attempt: &RestoreAttempt,
         new: &Script,
         allowed: &[UpgradeAllowance],
-    ) -> (StartVerdict, Vec<SinkDifference>) {
-        use StartVerdict::*;
+    ) -> (Verdict, StartFinding, Vec<SinkDifference>) {
+        use StartFinding::*;
         let against = |expected| Some(differences(new, attempt.outputs.as_ref()?, expected));
         let mut sinks = against(&self.uninterrupted).unwrap_or_default();
         let [upgraded, uninterrupted] = &attempt.tables;
@@ -157,33 +158,49 @@ impl UpgradeFindings {
         let is_allowed = |harm: &StateEffect| allowed.contains(&UpgradeAllowance::Effect(*harm));
         let mut unaudited = self.unaudited_sinks(attempt, new);
         unaudited.retain(|sink| !allowed.contains(&UpgradeAllowance::UnauditedSink(sink.clone())));
-        let verdict = match attempt.refusal() {
-            _ if let Some(violation) = self.violation.as_ref().or(attempt.violation.as_ref()) => {
-                Broken(violation.clone())
+        let violation = self.violation.as_ref().or(attempt.violation.as_ref());
+        let mut failures = Vec::from_iter(violation.cloned().map(Broken));
+        failures.extend(attempt.refusal().map(Refused));
+        if !harms.iter().all(is_allowed) {
+            failures.push(Wrong(harms.clone()));
+        }
+        let mut doubts = Vec::from_iter(attempt.outputs.is_none().then_some(NotRun));
+        doubts.extend(self.replaced_function.clone().map(ReplacedFunction));
+        doubts.extend(self.moved_table.clone().map(MovedTable));
+        // Each of these doubts would explain wrong rows.
+        if doubts.is_empty() {
+            failures.extend(self.wrong_on_flink.clone().map(WrongOnFlink));
+            match unexplained.map(|difference| difference.sink.clone()) {
+                Some(sink)
+                    if self.flink.is_some()
+                        && !self.is_changed
+                        && attempt.is_as_meant.contains_key(&sink) =>
+                {
+                    failures.push(WrongAfterRestore(sink))
+                }
+                sink => doubts.extend(sink.map(Unexplained)),
             }
-            Some(phase) => Refused(phase),
-            None if !harms.iter().all(is_allowed) => Wrong(harms),
-            None if attempt.outputs.is_none() => NotRun,
-            None if let Some(name) = &self.replaced_function => ReplacedFunction(name.clone()),
-            None if let Some(name) = &self.moved_table => MovedTable(name.clone()),
-            None if let Some(sink) = &self.wrong_on_flink => WrongOnFlink(sink.clone()),
-            None if let Some(SinkDifference { sink, .. }) = unexplained
-                && self.flink.is_some()
-                && !self.is_changed
-                && attempt.is_as_meant.contains_key(sink) =>
-            {
-                WrongAfterRestore(sink.clone())
-            }
-            None if let Some(difference) = unexplained => Unexplained(difference.sink.clone()),
-            None if let Some(sink) = unaudited.first() => Unaudited(sink.clone()),
-            None if !harms.is_empty() => Allowed(harms),
-            None if has_no_rows && self.is_changed => ChangedWithoutRows,
-            None if effects.contains(&StateEffect::Stale) => Stale,
-            None if has_no_rows => NoRows,
-            None if sinks.is_empty() && harmless.is_empty() => EqualRows,
-            None if sinks.is_empty() && harmless.iter().all(is_as_meant) => AsMeant,
-            None => AsAfterRestart,
+        }
+        doubts.extend(unaudited.into_iter().map(Unaudited));
+        if harms.is_empty() && has_no_rows && self.is_changed {
+            doubts.push(ChangedWithoutRows);
+        }
+        let claim = if !harms.is_empty() {
+            Allowed(harms)
+        } else if effects.contains(&StateEffect::Stale) {
+            Stale
+        } else if has_no_rows {
+            NoRows
+        } else if sinks.is_empty() && harmless.is_empty() {
+            EqualRows
+        } else if sinks.is_empty() && harmless.iter().all(is_as_meant) {
+            AsMeant
+        } else {
+            AsAfterRestart
         };
-        (verdict, sinks)
+        let failures = failures.into_iter().map(|failure| (Verdict::Broken, failure));
+        let doubts = doubts.into_iter().map(|doubt| (Verdict::CouldNotJudge, doubt));
+        let (verdict, finding) = decide(claim, failures.chain(doubts));
+        (verdict, finding, sinks)
     }
 }

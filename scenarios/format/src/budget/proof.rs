@@ -58,6 +58,8 @@ pub struct DestroyedCopy {
 pub enum LossProof {
     /// The remaining coordinators do not form a quorum.
     Quorum { voters: usize, logs: Vec<DestroyedCopy> },
+    /// Lasting faults have left too few reachable processes of a role or a service.
+    Core { part: Name },
     /// No store has an intact copy of a file that a completed checkpoint needs.
     Checkpoint {
         checkpoint: u32,

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use stormglass_flink_host::graph::{JobGraph, JobSinkKind};
+use stormglass_flink_host::graph::{JobGraph, JobSink};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_flink_rules::options::table::RESTART_STRATEGY;
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode, suggest};
@@ -79,14 +79,13 @@ pub(super) struct ImpliedKeys<'a> {
 
 impl ImpliedKeys<'_> {
     pub(super) fn all(&self, version: FlinkVersion) -> Result<TreeNode, Diagnostic> {
-        use JobSinkKind::{KafkaAtLeastOnce, KafkaNoGuarantee};
         let mut keys = parse_shipped(CLUSTER);
         let name = Path::new(&self.jar.file).file_stem().unwrap_or_default().to_string_lossy();
         keys.set("name", &*name);
         keys.set("topology.name", &*name);
         keys.set("topics", self.topics()?);
         let mut sinks = self.graphs.iter().flat_map(|graph| &graph.sinks);
-        if sinks.any(|sink| matches!(sink.kind, KafkaAtLeastOnce | KafkaNoGuarantee)) {
+        if sinks.any(JobSink::is_at_least_once) {
             keys.set("guarantee", "at-least-once");
         }
         self.set_times(&mut keys);

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use stormglass_api::topology::Delivery;
 use stormglass_flink_host::installation::FlinkInstallation;
-use stormglass_flink_rules::is_bounded;
 use stormglass_flink_rules::options::table::{Effect, STATE_BACKEND};
 use stormglass_flink_rules::options::{FlinkOptions, ScenarioKey};
+use stormglass_flink_rules::{DefectEffect, FlinkDefect, flink_defects, is_bounded};
 use stormglass_sim::settings::{SettingsError, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sql_plan::{
@@ -52,6 +52,7 @@ pub struct ScenarioScript {
     internal_topics: Vec<Option<String>>,
     /// A script is never changed, so a panic cannot leave it inconsistent.
     script: AssertUnwindSafe<Script>,
+    parsed_with: AssertUnwindSafe<ScriptOptions>,
 }
 
 impl ScenarioScript {
@@ -80,6 +81,7 @@ impl ScenarioScript {
             text,
             internal_topics: Vec::new(),
             script: AssertUnwindSafe(script),
+            parsed_with: AssertUnwindSafe(options),
         };
         let topics = parsed.topics().into_iter().enumerate();
         let internal = topics.filter(|(_, table)| table.is_internal);
@@ -105,6 +107,35 @@ impl ScenarioScript {
                 || note.topic == NoteTopic::Other && note.kind != ScriptNoteKind::StandIn;
             self.unplanned.is_none() && !(self.is_hosted && is_for_own_engine)
         })
+    }
+
+    /// Returns the place and the reason, if the chosen release of Flink does not start the script.
+    /// Without a choice, all releases must refuse it. Defects that are `allowed` do not count.
+    pub fn refusal(&self, allowed: &[String]) -> Option<String> {
+        let defect_of = |script: &Script| {
+            flink_defects(script).into_iter().find(|FlinkDefect { kind, .. }| {
+                kind.effect == DefectEffect::Refusal && !kind.is_allowed(allowed) && !self.is_hosted
+            })
+        };
+        let notes = self.notes().filter(|note| note.kind == ScriptNoteKind::Version);
+        let (location, reason) = match notes.min_by_key(|note| note.topic == NoteTopic::OnConflict)
+        {
+            Some(note) => (note.location.clone(), note.text.clone()),
+            None => defect_of(self.script()).map(|it| (it.location, it.kind.to_string()))?,
+        };
+        let mut text = format!("{}: {reason}", self.place(&location));
+        if self.script.job.version == FlinkVersion::Any {
+            let flink_version = FlinkVersion::V1_20;
+            let options = ScriptOptions { flink_version, ..self.parsed_with.0.clone() };
+            let older = match Script::parse(&self.text, &options) {
+                Ok(script) => defect_of(&script)?.kind.message.to_string(),
+                Err(errors) => errors.into_iter().next()?.error.message.to_string(),
+            };
+            if !text.contains(&older) {
+                text += &format!("; and on 1.20: {older}");
+            }
+        }
+        Some(text)
     }
 
     /// Returns the file and line in which a range of the script begins.

@@ -68,7 +68,7 @@ impl Scenario {
             recovery.takes_snapshots(),
             "checkpoints, micro-batches or stateful bolts",
             "checkpoint.interval checkpoint.adaptive checkpoint.retained checkpoint.retries \
-             state.max-files topology.snapshot-cpu VERTEX.snapshot-cpu",
+             topology.snapshot-cpu VERTEX.snapshot-cpu",
         );
         rule(
             has_barriers,
@@ -103,15 +103,11 @@ impl Scenario {
         );
         rule(has_files, "files in the stores", "store.objects store.lost-after");
         rule(has_files || has_topics, "files or changelogs", "store.packet");
-        // `import flink` writes the changes of any job, for `advise`.
-        let writes_changes = state.incremental
-            || !matches!(state.backend, StateBackend::Memory | StateBackend::File)
-            || self.origin.has_flink_profile();
-        rule(
-            recovery.takes_snapshots() && writes_changes,
-            "incremental checkpoints",
-            "VERTEX.changes",
-        );
+        let has_increments = state.incremental || state.backend == StateBackend::Remote;
+        rule(has_increments, "incremental checkpoints", "state.max-files");
+        let lacks_local_copy = state.local_recovery && !state.backend.is_local();
+        rule(!lacks_local_copy, "the backend \"log\" or \"embedded\"", "state.local-recovery");
+        rule(self.writes_changes(), "incremental checkpoints or changelogs", "VERTEX.changes");
         let has_phi = cluster.detector == DetectorKind::Phi;
         rule(has_phi, "the detector \"phi\"", "cluster.phi-threshold");
         rule(!has_phi, "the detector \"fixed\"", "cluster.heartbeat-timeout");

@@ -3,12 +3,12 @@
 //!
 //! Every random value depends only on the seed, the generator, the kind of fault and its number.
 //! Adding or removing a kind therefore changes no other kind. Timed faults start and heal within
-//! the fault window. A fault that would exceed the budget is omitted.
+//! the fault window, unless they last. A fault that would exceed the budget is omitted.
 //!
 //! Suggested reading order: `template` (an action with ranges and its target), `fault_window` (the
 //! period in which faults are injected), `repertoire` (all templates), `trigger_points` (events and
 //! phases to wait for), then the generators: `steady`, `correlated` (attrition, bursts, cascades,
-//! swizzled cuts, rolling restarts), `handover`, `swarm`, `aimed` and `systems`.
+//! swizzled cuts, rolling restarts), `handover`, `swarm`, `aimed`, `systems` and `lasting`.
 
 use stormglass_api::topology::Topology;
 use stormglass_format::budget;
@@ -23,6 +23,7 @@ mod aimed;
 mod correlated;
 mod fault_window;
 mod handover;
+mod lasting;
 mod repertoire;
 mod steady;
 mod swarm;
@@ -77,6 +78,10 @@ pub(super) fn add(
         }
         Generator::Swarm { kinds, each, triggered } => {
             swarm::faults(storm, rng, kinds, each, *triggered)
+        }
+        Generator::Lasting { faults, fail_stop } => {
+            let count = rng.sample("faults", faults);
+            lasting::faults(&without_pauses, plan, rng, count, *fail_stop, length)
         }
         Generator::Aimed {} => aimed::faults(storm, rng, plan.seed),
         Generator::Systems { spare_workers } => {

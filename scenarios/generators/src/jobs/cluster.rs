@@ -4,7 +4,7 @@
 
 use stormglass_api::topology::Component;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{RecoveryMechanism, StateBackend};
+use stormglass_format::scenario::StateBackend;
 
 use super::draft::{
     AT_LEAST_ONCE, ClusterOption, Draft, Feature, changes_job, components, options, slow_down,
@@ -55,6 +55,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         ("queries", QUERIES, |_| true),
     ],
     &[("thresholds", THRESHOLDS, |draft| is_calm(draft) && !changes_job(draft.overrides))],
+    &[("waits", WAITS, can_be_quiet)],
     &[
         (SERVICE_CASE, hard_cases::SERVICE_CASES, can_have_hard_case),
         (ENGINE_CASE, hard_cases::ENGINE_CASES, |draft| {
@@ -153,6 +154,9 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     }
     draw_keys(draft)?;
     faults::add(draft, |generator| generator.interrupt_systems());
+    if may_restart(draft) {
+        faults::add_lasting(draft);
+    }
     draft.validate(draft.overrides)
 }
 
@@ -165,16 +169,11 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if has_cassandra && draft.sets("network.bandwidth") {
         draft.remove_threshold(NO_SYMPTOMS);
     }
-    // A writer has 16 packets in flight, so small ones need seconds for a large checkpoint.
-    let has_slow_round_trips = draft.sets("network.loss") || draft.sets("network.latency");
-    if has_slow_round_trips && draft.sets("state.bytes-per-key") && draft.sets("store.packet") {
-        draft.set("store.packet", "'32KiB'");
-    }
-    if is_calm(draft) && reads_whole_files(draft) && draft.sets("acking.message-timeout") {
-        draft.set("acking.message-timeout", "'30s'");
-    }
-    if is_calm(draft) && may_fall_behind(draft) {
-        outlast_backlog(draft);
+    // Without idleness, aligned watermarks wait for ever for a partition whose end never comes.
+    if (draft.sets("input.endless") || connectors::queue_table(draft).is_some())
+        && let Some(components) = draft.job.settings.get_mut("topology.settings.components")
+    {
+        *components = components.replace("by = 'aligned'", "by = 'aligned-idle'");
     }
     if draft.fails_on_replays && replays_at_start(draft) {
         for threshold in [NO_RESTARTS, NO_ABORTS, NO_SYMPTOMS] {
@@ -188,42 +187,6 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
 /// eager group, the first loses the partition, and its uncommitted records are read again.
 fn replays_at_start(draft: &Draft<'_>) -> bool {
     draft.has(("group", "eager")) && draft.accepted().may_repeat_updates()
-}
-
-/// Whether a file arrives at once, so that its last tuples wait for all the others.
-fn reads_whole_files(draft: &Draft<'_>) -> bool {
-    draft.has(("medium", "stored files"))
-        || draft.has(("medium", "local files"))
-        || draft.has(("medium of the second topic", "stored files"))
-}
-
-/// Whether a task can fall behind at any rate that is drawn.
-///
-/// Conditional updates of a frequent word contend for one row, so that a task makes at most some 20
-/// a second. In SQL, one record or watermark can release thousands of joined rows, each of which
-/// waits for a slow bolt or for a credit. So do the records of a file, which form one micro-batch.
-fn may_fall_behind(draft: &Draft<'_>) -> bool {
-    let is_sql = draft.has(("job", "script")) || draft.has(("job", "query"));
-    let is_slowed = draft.sets("topology.cpu") || draft.sets("flow.credits");
-    let has_large_batch =
-        reads_whole_files(draft) && draft.accepted().recovery == RecoveryMechanism::MicroBatches;
-    draft.sets("topology.settings.updates") || (is_sql || has_large_batch) && is_slowed
-}
-
-/// Lets records wait for minutes.
-fn outlast_backlog(draft: &mut Draft<'_>) {
-    const PATIENCE: &str = "'5m'";
-    if draft.accepted().recovery.takes_checkpoints() {
-        draft.set("checkpoint.timeout", PATIENCE);
-    }
-    if draft.sets("services.events.group") {
-        draft.set("services.events.group.max-poll-interval", PATIENCE);
-    }
-    for key in ["acking.message-timeout", "input.retention"] {
-        if draft.sets(key) {
-            draft.set(key, PATIENCE);
-        }
-    }
 }
 
 /// Draws all dimensions of a group. Returns `None` if the job is refused with them.
@@ -451,6 +414,31 @@ fn forbid_failures(draft: &mut Draft<'_>) {
     let other_causes = ["store.objects", "network.worker-bandwidth", "input.topic"];
     if !other_causes.iter().any(|key| draft.sets(key)) {
         draft.add("thresholds", NO_SYMPTOMS);
+    }
+}
+
+/// A quiet job outlasts the five minutes after which a run skips time.
+const WAITS: &[ClusterOption] = options! {
+    "busy", 3: [],
+    "quiet", 1: [] => spread_records,
+};
+
+const RECORD_COUNT: &str = ".generator.limit";
+
+/// Whether a calm job has drawn its own topics, and has little to do between their records.
+fn can_be_quiet(draft: &Draft<'_>) -> bool {
+    is_calm(draft)
+        && !draft.has(("job", "shipped"))
+        && !draft.has(("recovery", "concurrent"))
+        && draft.job.settings.keys().any(|key| key.ends_with(RECORD_COUNT))
+        && !["queries", "topology.cpu", "expected-rows"].iter().any(|key| draft.sets(key))
+}
+
+fn spread_records(draft: &mut Draft<'_>) {
+    let keys = Vec::from_iter(draft.job.settings.keys().cloned());
+    for topic in keys.iter().filter_map(|key| key.strip_suffix(RECORD_COUNT)) {
+        draft.set(&format!("{topic}{RECORD_COUNT}"), 16);
+        draft.set(&format!("{topic}.rate"), "'140/h'");
     }
 }
 

@@ -363,7 +363,7 @@ pub(super) fn slow_down(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether overrides do more than name a job.
+/// Whether overrides do more than name a job, or switch its twins.
 pub(super) fn changes_job(overrides: &[Override]) -> bool {
-    overrides.iter().any(|setting| !matches!(setting.key(), "name" | "summary"))
+    overrides.iter().any(|setting| !matches!(setting.key(), "name" | "summary" | "twins"))
 }

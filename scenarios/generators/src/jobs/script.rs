@@ -172,6 +172,8 @@ impl ScriptWriter<'_, '_> {
         self.draft.fails_on_replays = self.has(Property::FailsOnReplays);
         let mut hazards = BTreeSet::from_iter(self.drawn.iter().map(|fragment| fragment.hazard));
         hazards.remove("");
+        // The job tests our engine, which runs more than Flink does.
+        hazards.insert("flink-refusal");
         self.draft.set("allow-hazards", format!("{:?}", Vec::from_iter(hazards)));
         self.draft.set("topology.script", format!("'{GENERATED_SCRIPT}'"));
         self.script.statements.retain(|statement| !statement.is_empty());

@@ -179,6 +179,15 @@ fn draw_new_query(draft: &mut Draft<'_>) {
     }
 }
 
+/// Allows the flaws that shipped files have on purpose, and the losses that a drawn queue or
+/// recovery causes in them. In generated rows they need no allowance.
+pub(super) fn allow_drawn_losses(draft: &mut Draft<'_>) {
+    if draft.job.settings.values().any(|value| value.contains("file = '")) {
+        draft.add("allow-hazards", "'late-rows', 'not-null', 'parse-errors', 'wrapped-sums'");
+        draft.add("allow-hazards", "'dead-letters', 'lost-state'");
+    }
+}
+
 const ORDER_FILE: &[&str] = &[
     "input.rate = '2/s'",
     "input.jsonl = { file = 'example-orders.jsonl', limit = 11, key = 'region', timestamp = 'id', \

@@ -168,7 +168,6 @@ struct OperatorAudit {
     rules: RuleLog,
     /// The first key whose restored state no known inputs explain.
     unknown_key: Option<Vec<Value>>,
-    has_fired_timers: bool,
     /// By watermark: the earliest time, not after it, for which a tuple has left work waiting.
     overdue: BTreeMap<i64, i64>,
     /// The highest watermark of the tasks at each checkpoint.
@@ -195,7 +194,6 @@ impl Auditor {
                 versions: Versions::default(),
                 rules: RuleLog::default(),
                 unknown_key: None,
-                has_fired_timers: false,
                 overdue: BTreeMap::new(),
                 saved_watermarks: BTreeMap::new(),
                 lost_watermark: BEGINNING,
@@ -342,14 +340,6 @@ impl Auditor {
         !self.is_sampled() && self.violation.is_none() && self.unknown_key(bolt).is_none()
     }
 
-    /// Whether a bolt holds inputs until a processing time, and none of its timers has fired yet.
-    pub fn awaits_first_timer(&self, bolt: ComponentId) -> bool {
-        self.operator(bolt).is_some_and(|operator| {
-            !operator.has_fired_timers
-                && operator.instances.iter().any(|instance| instance.audit.awaits_clock())
-        })
-    }
-
     /// Returns the earliest time for which a bolt can still hold work, though it has `reached` a
     /// watermark. As in Flink, a timer that is set behind the watermark fires with the next one.
     pub fn earliest_overdue(&self, bolt: ComponentId, reached: i64) -> Option<i64> {
@@ -397,7 +387,6 @@ impl OperatorAudit {
                 }
                 let Some(origin) = call.origin else {
                     task.on_timer(slot, &call.effects);
-                    self.has_fired_timers = true;
                     return Ok(());
                 };
                 let tuple = tuple_of(topology, event.component, origin, &call.values);

@@ -39,6 +39,17 @@ pub struct Meaning {
     types: Vec<SqlType>,
     /// The upsert key of the sink.
     key: Option<Vec<usize>>,
+    pub losses: QueryLosses,
+}
+
+/// The values and rows that the rules of SQL lose without an error. They are part of the meaning.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueryLosses {
+    pub wrapped_sums: u64,
+    /// The call and the exact value of the first one.
+    pub first_sum: Option<(TextRange, i128)>,
+    /// Number of rows that the `NOT NULL` enforcer drops.
+    pub null_rows: u64,
 }
 
 /// Inclusive bounds of the wall clocks of a run, in milliseconds since 1970.
@@ -152,7 +163,7 @@ impl Meaning {
         {
             format_column(&mut lines, at, *ty);
         }
-        Ok(Meaning { lines, types, key })
+        Ok(Meaning { lines, types, key, losses: QueryLosses::default() })
     }
 
     /// Prepares the comparison with rows that have [`sorted_maps`].
@@ -258,6 +269,23 @@ impl Meaning {
     /// with open cells can have the same example.
     pub fn key_conflicts(&self) -> Vec<Vec<Row>> {
         self.rivals().map(|lines| lines.iter().map(|line| self.example(line)).collect()).collect()
+    }
+
+    /// Returns the rows that have lost their key to another row, as missing copies. Of rivals with
+    /// open cells, the one that is most like the `found` row has stayed.
+    pub fn displaced_rows(&self, found: &RowCounts) -> RowCounts {
+        let key_of =
+            |row: &Row| Row::from_iter(self.key.iter().flatten().map(|at| row[*at].clone()));
+        let kept = BTreeMap::from_iter(found.keys().map(|row| (key_of(row), row)));
+        let mut lost = RowCounts::new();
+        for mut rivals in self.key_conflicts() {
+            rivals.sort_by_key(|row| {
+                kept.get(&key_of(row))
+                    .map(|kept| kept.iter().zip(row).filter(|(a, b)| a != b).count())
+            });
+            rivals.into_iter().skip(1).for_each(|row| *lost.entry(row).or_default() -= 1);
+        }
+        lost
     }
 
     /// Returns the rows that a sink has only because the `NOT NULL` enforcer has dropped an update.

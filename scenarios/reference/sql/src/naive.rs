@@ -126,7 +126,9 @@ impl SinkQuery {
         if let Some((key, action)) = self.upsert_key.as_ref().zip(self.on_conflict) {
             sink::remove_losers(&mut lines, key, action);
         }
-        Meaning::new(lines, self.types.clone(), self.upsert_key.clone())
+        let mut meaning = Meaning::new(lines, self.types.clone(), self.upsert_key.clone())?;
+        meaning.losses = database.losses.take();
+        Ok(meaning)
     }
 
     /// Returns the meaning of the sink over the records of a run.

@@ -13,12 +13,19 @@ use super::Oracle;
 use crate::dataflow::Dataflow;
 
 impl Oracle {
-    /// Returns the records of a spout that lie before the offsets from which the job has started.
-    pub fn records_before_start(&self, spout: &Component) -> BTreeSet<Root> {
-        let first = self.first_positions.get(usize::from(spout.id.0)).into_iter().flatten();
-        let own = (0..=u16::MAX).zip(first).filter(|(at, _)| spout.partitions.contains(at));
-        own.flat_map(|(at, first)| (0..*first).map(move |offset| Root::new(Partition(at), offset)))
-            .collect()
+    /// Returns the records of a spout that the twin of the job lacks: those before the offsets from
+    /// which it has started, and those after its stop.
+    pub fn records_outside_life(&self, spout: &Component) -> BTreeSet<Root> {
+        let (id, mut outside) = (usize::from(spout.id.0), BTreeSet::new());
+        let positions = (0..=u16::MAX).zip(&self.positions[id]);
+        for (partition, next) in positions.filter(|(at, _)| spout.partitions.contains(at)) {
+            let at = usize::from(partition);
+            let first = self.first_positions.get(id).map_or(0, |offsets| offsets[at]);
+            let end = if self.is_cut_at_stop { self.log.partitions[at].len() } else { *next };
+            let offsets = (0..first).chain(*next..end);
+            outside.extend(offsets.map(|offset| Root::new(Partition(partition), offset)));
+        }
+        outside
     }
 
     /// Notes the records that queues have removed under the deployment before: dead letters, and

@@ -106,6 +106,7 @@ impl LossProofs {
                 logs.iter().all(|log| log.file.0 == COORDINATOR_LOG)
                     && self.voter_counts.iter().all(lacks_quorum)
             }
+            LossProof::Core { .. } => true,
             LossProof::Checkpoint { file, holders, copies, .. } => {
                 let lost = |holder| copies.iter().any(|copy: &DestroyedCopy| copy.node == holder);
                 !holders.is_empty()
@@ -138,7 +139,7 @@ impl LossProofs {
             })
         };
         self.proofs.iter().find(|proof| match proof {
-            LossProof::Quorum { .. } => true,
+            LossProof::Quorum { .. } | LossProof::Core { .. } => true,
             LossProof::Outputs { log } => keeps_exiting(log.node),
             _ => false,
         })

@@ -2,9 +2,8 @@
 //!
 //! * A task's checkpoint files are durable when it acknowledges the checkpoint.
 //! * Each file of a retained checkpoint is on some store, unless faults destroyed every copy.
-//! * While stores and coordinators are free of faults, a lost or damaged replica is replaced: soon
-//!   if it was reported, and otherwise once the stores have verified all their files.
-//!   Time in which their connections wait for a retransmission does not count.
+//! * In calm time, a lost or damaged replica is replaced: soon if it was reported, and otherwise
+//!   once the stores have verified all their files.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::observation::Observation;
@@ -26,8 +25,6 @@ const COPY_OVERHEAD: Span = Span::millis(300);
 
 /// Disk syncs allowed per copy: for its data, name and folder, and for earlier writes of others.
 const SYNCS_PER_COPY: u64 = 8;
-/// Consecutive messages of a copy besides its packets: the order, connecting and the answers.
-const MESSAGES_PER_COPY: u64 = 8;
 const MIB: u64 = 1 << 20;
 
 /// A defect of a checkpoint file, found by inspecting the disks of the stores.
@@ -46,8 +43,6 @@ pub(crate) enum FileDefect {
 /// Tracks lost and damaged replicas until they are replaced.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DurableFilesChecker {
-    stores: Vec<NodeId>,
-    packets_per_mib: u64,
     repair_delay: Span,
     /// Time within which a replica is verified, unless others are queued: the coordinator has one
     /// verified per monitor interval.
@@ -87,8 +82,6 @@ impl Checker for DurableFilesChecker {
             // Allow for one failed disk read.
             verified_after: run.scenario.store.lost_after * 2,
             monitor_interval,
-            stores: run.stores.clone(),
-            packets_per_mib: packets,
             ..Default::default()
         }
     }
@@ -128,14 +121,12 @@ impl Checker for DurableFilesChecker {
         // must then be reported again. A coordinator affected by a fault may have lost the report,
         // and its successor may not be elected yet.
         self.reported_damage.retain(|(_, checkpoint, task, seen)| {
-            let healthy_since =
-                snapshot.stores_healthy_since.max(snapshot.healthy_since(seen.node));
-            is_under_replicated(*checkpoint, *task) && seen.at >= healthy_since
+            is_under_replicated(*checkpoint, *task) && seen.at >= snapshot.calm_since
         });
         for &(store, checkpoint, task, seen) in &self.reported_damage {
-            let since = seen.at.max(self.granted_at).max(snapshot.quorum_since);
+            let since = seen.at.max(self.granted_at);
             let max_wait = self.repair_delay + self.max_copy_time();
-            if self.is_overdue(snapshot, seen.node, since, max_wait) {
+            if snapshot.now.since(since) > max_wait {
                 let waited = max_wait;
                 let finding = ClusterFinding::ReplicaNotReplaced { checkpoint, task, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(store), [seen]);
@@ -146,25 +137,6 @@ impl Checker for DurableFilesChecker {
 }
 
 impl DurableFilesChecker {
-    /// Whether a repair has taken more than `max_wait`, besides the retransmissions among the
-    /// stores and between them and the leader.
-    fn is_overdue(
-        &self,
-        snapshot: &ClusterSnapshot<'_>,
-        leader: NodeId,
-        since: Instant,
-        max_wait: Span,
-    ) -> bool {
-        let waited = snapshot.now.since(since);
-        if waited <= max_wait {
-            return false;
-        }
-        let peers = [self.stores.as_slice(), &[leader]].concat();
-        let packets = self.largest_bytes.saturating_mul(self.packets_per_mib) / MIB;
-        let messages = MESSAGES_PER_COPY * (self.peak_defects + 1) + 2 * packets;
-        waited > max_wait + snapshot.retransmission_time(&self.stores, &peers, since, messages)
-    }
-
     /// Returns the maximum time to copy all files that lack a replica.
     fn max_copy_time(&self) -> Span {
         self.copy_time_per_mib.scale(self.largest_bytes, MIB)
@@ -188,10 +160,9 @@ impl DurableFilesChecker {
             + verify_time * (self.retained + 1)
             + self.max_copy_time();
         let led_since = leader.at.max(self.granted_at);
-        let healthy_since = led_since.max(snapshot.quorum_since).max(snapshot.stores_healthy_since);
         for (&(checkpoint, task), &since) in self.under_replicated.iter() {
-            let since = since.max(healthy_since);
-            if self.is_overdue(snapshot, leader.node, since, max_wait) {
+            let since = since.max(led_since).max(snapshot.calm_since);
+            if snapshot.now.since(since) > max_wait {
                 let waited = snapshot.now.since(since);
                 let finding = ClusterFinding::TooFewReplicas { checkpoint, task, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(leader.node), [leader]);

@@ -190,10 +190,6 @@ impl Checker for ScheduleChecker {
 }
 
 impl ScheduleChecker {
-    pub(crate) fn set_timeout(&mut self, timeout: Span) {
-        self.settings.timeout = timeout;
-    }
-
     fn has_fixed_rate(&self) -> bool {
         self.settings.timer != CheckpointTimer::FullInterval
     }

@@ -141,9 +141,9 @@ impl MemoryChecker {
         for upload in &snapshot.uploads {
             let since = before.get(upload).copied().unwrap_or(snapshot.now);
             self.uploads.insert(*upload, since);
-            let waited = snapshot.now.since(since.max(snapshot.stores_healthy_since));
+            let (store, file, _, parts, _) = *upload;
+            let waited = snapshot.now.since(since.max(snapshot.healthy_since(store)));
             if waited > self.upper_bound(self.upload_lifetime) {
-                let (store, file, _, parts, _) = *upload;
                 let FileId::Snapshot { checkpoint, task, .. } = file else { continue };
                 let parts = parts.into();
                 let finding = ClusterFinding::UploadKept { parts, checkpoint, task, waited };

@@ -1,5 +1,5 @@
 //! Verifies that a coordinator that lacks committed entries advances while all coordinators are
-//! voters, and free of faults (`available`). A majority hides a member that never catches up, until
+//! voters, in calm time (`available`). A majority hides a member that never catches up, until
 //! the next failure.
 //!
 //! Does not verify: clusters whose links lose packets or limit the transfer of a snapshot. They are
@@ -83,11 +83,11 @@ impl Checker for CatchUpChecker {
         if agreeing.count() != self.replicas.len() {
             return;
         }
-        let healthy = self.replicas.iter().map(|(node, ..)| snapshot.healthy_since(*node));
-        let healthy_since = healthy.fold(Instant::ZERO, Ord::max);
         for &(node, commit_index, since) in &self.replicas {
-            let (entries, waited) =
-                (self.committed.0 - commit_index.0, snapshot.now.since(since.max(healthy_since)));
+            let (entries, waited) = (
+                self.committed.0 - commit_index.0,
+                snapshot.now.since(since.max(snapshot.calm_since)),
+            );
             if entries > 0 && waited > limit {
                 let finding = ClusterFinding::CoordinatorLags { entries, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(node), []);

@@ -166,7 +166,7 @@ impl AuditCheck {
     fn coverage(&self, operators: &[&Component]) -> Result<(), Skipped> {
         if let Some(violation) = self.violation() {
             let is_here = operators.iter().any(|bolt| bolt.id == violation.component);
-            return if is_here { Ok(()) } else { Err(Skipped::AfterViolation) };
+            return if is_here { Ok(()) } else { Err(Skipped::AlreadyDecided) };
         }
         let gap = operators.iter().find_map(|bolt| {
             let key = OutputRow(self.unknown_key(bolt.id)?.to_vec());

@@ -17,7 +17,6 @@ use stormglass_api::topology::{Component, SourceKind};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::input::InputEvent;
-use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Role, Scenario};
 use stormglass_multilang::ChildFailure;
 use stormglass_reference::dataflow::Dataflow;
@@ -31,7 +30,8 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 use crate::checkers::succession::Succession;
-use crate::outcome::{ErrorFacts, Unjudged, Why};
+use crate::outcome::fates::{Fate, FateEffect, FateRule};
+use crate::outcome::{CodeFailure, ErrorFacts, Unjudged, Why};
 
 const BROKER: Subject = Subject::Role(Role::Broker);
 /// Number of failures after which an error is considered permanent.
@@ -162,8 +162,9 @@ impl PoisonInputChecker {
         if component.is_external || !failures.is_empty() {
             let failure = failures.pop().unwrap_or_else(|| error.0.into());
             let [error, output] = [failure.why, failure.last_output].map(UserText);
-            self.permanent_error
-                .get_or_insert((now, Why::ProgramFails { component: component.id, error, output }));
+            let failure =
+                CodeFailure { child_output: Some(output), ..CodeFailure::new(component.id, error) };
+            self.permanent_error.get_or_insert((now, failure.into()));
             return;
         }
         self.last_failure =
@@ -212,12 +213,8 @@ impl PoisonInputChecker {
     }
 
     fn failure_reason(&self, component: ComponentId, failure: &RepeatedError) -> Why {
-        let error = UserText::from(&failure.error);
-        let Some(root) = failure.root else { return Why::BoltFails { component, error } };
-        let (topic, partition) = self.dataflow.topology.topic_of(root.partition());
-        let (topic, offset, text) =
-            (Name(topic.to_string()), root.offset(), self.text_prefix(root));
-        Why::RecordFails { root, component, topic, partition, offset, text: UserText(text), error }
+        let record = failure.root.map(|root| (root, UserText(self.text_prefix(root))));
+        CodeFailure { record, ..CodeFailure::new(component, UserText::from(&failure.error)) }.into()
     }
 
     /// Returns the beginning of a record's text.
@@ -234,7 +231,7 @@ impl PoisonInputChecker {
         let Scenario { restart_strategy, guarantee, .. } = &*self.scenario;
         let reads_log = |spout: &Component| spout.source.kind == SourceKind::Log;
         self.permanent_error.as_ref().filter(|(_, why)| {
-            matches!(why, Why::ProgramFails { .. })
+            matches!(why, Why::CodeFails { failure } if failure.child_output.is_some())
                 || restart_strategy.is_none()
                     && *guarantee != Guarantee::AtMostOnce
                     && self.dataflow.topology.spouts().all(reads_log)
@@ -344,20 +341,27 @@ impl PoisonInputChecker {
         let others = records.take((MAX_EVALUATED_RECORDS / log.len().max(1)) as usize);
         let error_with = |repeated| error_of_bolt(dataflow, log, *component, repeated);
         let explains = |root| error_with(Some(root)).as_ref() == Some(error);
-        let why = Why::ReplayFails { component: *component, error: error.into() };
+        let why =
+            CodeFailure { needs_replay: true, ..CodeFailure::new(*component, error.into()) }.into();
         (error_with(None).is_none() && [*root].into_iter().chain(others).any(explains))
             .then(|| Unjudged::job_failed(why))
     }
 
+    /// Returns the fate of the records that the broker has dropped before the job committed them.
+    pub(crate) fn dropped_records(&self, committed: impl Fn(Partition) -> u64) -> Option<Fate> {
+        let (first, start) = self.uncommitted_loss(committed)?;
+        let on_request = self.truncated.get(&first.partition()) >= Some(&start);
+        let detail = Some(match self.retention.filter(|_| !on_request) {
+            Some(retention) => format!("the broker dropped them after {retention}"),
+            None => "a fault made the broker drop them".to_string(),
+        });
+        let (topic, _) = self.dataflow.topology.topic_of(first.partition());
+        let records = self.lost.values().map(|(next, start)| start - next.offset()).sum();
+        Some(Fate { detail, ..Fate::new(FateRule::Retention, FateEffect::Lost, topic, records) })
+    }
+
     /// Returns the reason why the run cannot finish, if it is proved.
-    pub(crate) fn proof(&self, committed: impl Fn(Partition) -> u64) -> Option<Unjudged> {
-        if let Some((next, start)) = self.uncommitted_loss(committed) {
-            let last = Root::new(next.partition(), start - 1);
-            let on_request = self.truncated.get(&next.partition()) >= Some(&start);
-            let retention = self.retention.filter(|_| !on_request);
-            let why = Why::RecordsGone { first: next, last, retention };
-            return Some(Unjudged::out_of_budget(why, Vec::new()));
-        }
+    pub(crate) fn proof(&self) -> Option<Unjudged> {
         let repeats = self.repeated.values().any(|failure| failure.times >= PERMANENT_AFTER);
         self.permanent_error.clone().filter(|_| repeats).map(|(_, why)| Unjudged::job_failed(why))
     }

@@ -47,7 +47,6 @@ use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant};
 use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
@@ -55,7 +54,9 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 use super::mechanism::RecoveryChecker;
 use super::message_counts::MessageCounts;
 use crate::checkers::checker::{FaultEffects, RunDescription};
-use crate::checkers::delivery_guarantee::record_sets::{RecordSet, TupleSet, count_duplicates};
+use crate::checkers::delivery_guarantee::record_sets::{
+    RecordEffects, RecordSet, TupleSet, count_duplicates,
+};
 use crate::outcome::DuplicateFacts;
 
 mod replayed;
@@ -755,9 +756,6 @@ impl RecoveryChecker for AckingChecker {
         let guarantee =
             if self.at_most_once { Guarantee::AtMostOnce } else { Guarantee::AtLeastOnce };
         findings.record_guarantee_checks(guarantee);
-        findings.record_check(CheckKind::State, Err(Skipped::NoOracle));
-        findings.record_check(CheckKind::Outputs, Err(Skipped::NoOracle));
-        findings.record_order_check(&self.dataflow.topology, Err(Skipped::NeedsCheckpoints));
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
@@ -791,6 +789,11 @@ impl RecoveryChecker for AckingChecker {
 
     fn in_flight(&self) -> u64 {
         self.read_times.len() as u64
+    }
+
+    fn effects(&self, component: ComponentId) -> RecordEffects<'_> {
+        let ComponentEffects { applied, exempt, .. } = &self.effects[usize::from(component.0)];
+        RecordEffects { applied, exempt, earlier: None }
     }
 
     fn duplicates(&self) -> DuplicateFacts {

@@ -18,15 +18,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, Partition, Root, TaskId};
+use stormglass_api::ids::{
+    CheckpointId, CommitNumber, ComponentId, Generation, Partition, Root, TaskId,
+};
 use stormglass_api::log::InputLog;
+use stormglass_api::time::END;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_api::value::Value;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
-use stormglass_format::budget::{DestroyedCopy, LossProof};
-use stormglass_format::scenario::{Guarantee, StateBackend};
+use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
+use stormglass_format::scenario::{Guarantee, StateBackend, TwinInput};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::epochs::{self, Oracle, ReopenedWindow};
 use stormglass_reference::expected_outputs::{EpochWrites, SinkOutput, TransactionKey};
@@ -35,15 +38,17 @@ use stormglass_reference::order_free;
 use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
-use stormglass_verdict::checks::{CheckKind, Skipped};
-use stormglass_verdict::finding::{Finding, Invariant, Subject, Witness};
+use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation, Witness};
 use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::{OracleResults, RecoveryChecker, StoredRows};
+use super::record_sets::RecordEffects;
 use crate::checkers::checker::{FaultEffects, RunDescription};
+use crate::outcome::DuplicateFacts;
+use crate::outcome::fates::{Fate, FateEffect, FateRule};
 use crate::outcome::rows::LostTransaction;
-use crate::outcome::{DuplicateFacts, Why};
 
 mod committed;
 mod deployments;
@@ -89,7 +94,11 @@ pub(crate) struct BarrierChecker {
     committed: CommittedRows,
     /// The destruction of the receiver's log by a fault, if it happened.
     destroyed_log: Option<DestroyedCopy>,
+    /// The oldest due outputs that a sink has aborted or passed over, and that event. They are lost
+    /// unless it writes them again.
+    discarded: Option<(TaskId, CheckpointId, Witness)>,
     is_stopped: bool,
+    twin_input: Option<TwinInput>,
     /// Kept only if another deployment can follow.
     pub(crate) start_points: Option<Box<StartPoints>>,
     /// Whether a later deployment checks that the covered outputs become visible.
@@ -107,6 +116,7 @@ impl BarrierChecker {
         Invariant::StateEqualsOracle,
         Invariant::OutputEqualsOracle,
         Invariant::Repeatable,
+        Invariant::EqualsTwin,
         Invariant::LegalOrder,
         Invariant::ConsistentCut,
         Invariant::VisibleOnlyWhenComplete,
@@ -138,7 +148,9 @@ impl BarrierChecker {
             direct: DirectSinkChecker::new(run),
             committed: CommittedRows::new(run.may_destroy),
             destroyed_log: None,
+            discarded: None,
             is_stopped: false,
+            twin_input: run.twin_input,
             start_points: run.has_upgrades().then(Box::default),
             defers_commits: false,
             mixes_results: false,
@@ -257,6 +269,50 @@ impl BarrierChecker {
         }
     }
 
+    pub(crate) fn check_final_rows(
+        &mut self,
+        stored: &StoredRows,
+        findings: &mut Findings,
+    ) -> Result<(), Skipped> {
+        let StoredRows { rows, damaged_until } = stored;
+        let service = rows.first().and_then(|row| self.direct.services.service_of(row.node));
+        self.committed.compare(&self.dataflow, service, stored, findings);
+        if damaged_until.is_some() {
+            self.direct.check_rows_since_restart(&self.dataflow, rows, findings);
+            return Err(Skipped::DiskDamaged);
+        }
+        for row in rows {
+            if let Observation::RowKept { task, .. } = row.observation
+                && !self.is_sink(task, |delivery| delivery == Delivery::Idempotent)
+            {
+                continue;
+            }
+            let mut event = findings.begin_event(*row);
+            self.direct.on_observation(&self.dataflow, &self.history, &mut event);
+        }
+        Ok(())
+    }
+
+    /// Limits the input of the final comparisons to the records before a stop. A drained job must
+    /// have ended its event time, as its twin does at the end of that input.
+    fn cut_input_at_stop(&mut self, findings: &mut Findings) {
+        let is_drained = match self.twin_input {
+            None | Some(TwinInput::Whole | TwinInput::Committed) => return,
+            Some(TwinInput::WaitsAtStop) => false,
+            Some(TwinInput::EndsAtStop) => true,
+        };
+        if !self.is_stopped || self.oracle.is_disabled || self.uncovered().is_none() {
+            return;
+        }
+        self.oracle.is_cut_at_stop = true;
+        for sink in self.dataflow.topology.sinks() {
+            if is_drained && self.oracle.watermark_before(sink) < END {
+                let finding = Finding::DrainIncomplete { component: sink.id };
+                findings.report(self.dataflow.subject_of(sink.id), finding, []);
+            }
+        }
+    }
+
     /// Rolls back to the previous checkpoint, because no store has an intact copy of the newest.
     #[cold]
     fn on_checkpoint_unreadable(&mut self, checkpoint: CheckpointId, event: &mut CheckedEvent<'_>) {
@@ -265,7 +321,7 @@ impl BarrierChecker {
             return self.oracle.disable();
         }
         self.direct.sums.is_incomparable = true;
-        match retained.fall_back(checkpoint) {
+        match retained.fall_back(checkpoint, &self.oracle, self.dataflow.topology.name()) {
             Some(before) => {
                 let (lineage, oracle) = &*before;
                 self.lineage.roll_back(lineage);
@@ -382,12 +438,40 @@ impl BarrierChecker {
         uncommitted.filter(|_| !self.exactly_once).find(covered)
     }
 
+    /// Notes an event after which the outputs of some checkpoints should not be pending.
+    fn on_discarded(
+        &mut self,
+        task: TaskId,
+        is_affected: impl Fn(CheckpointId) -> bool,
+        event: Witness,
+    ) {
+        let pending = || self.oracle.outputs.all_pending().map(|(task, _, due)| (task, due));
+        if self.discarded.is_none_or(|(task, due, _)| pending().all(|it| it != (task, due))) {
+            let first = pending().find(|(owner, due)| *owner == task && is_affected(*due));
+            self.discarded = first.map(|(task, due)| (task, due, event));
+        }
+    }
+
+    /// Reports discarded outputs that never became visible, at the time of their loss.
+    fn report_discarded(&self, findings: &mut Findings) {
+        let Some((task, due, event)) = self.discarded.filter(|_| !self.oracle.is_disabled) else {
+            return;
+        };
+        let (mut outputs, mut missing) = (self.oracle.outputs.clone(), Findings::default());
+        outputs.retain(&|owner, checkpoint| (owner, checkpoint) == (task, due));
+        outputs.finish(&self.dataflow, &mut missing);
+        if let Some(loss) = missing.violations().first() {
+            findings.raise_loss(Violation { at: event.at, events: vec![event], ..loss.clone() });
+        }
+    }
+
     /// Reports the records and outputs that completed checkpoints cover, and that have no effect.
     fn check_commits(&mut self, findings: &mut Findings) {
         self.expiry.finish(&self.dataflow, findings.now, findings);
         if self.retained.all_lost {
             return;
         }
+        self.report_discarded(findings);
         let mut covered = self.oracle.covered();
         // Like records in flight, those that a queue has removed need no effect.
         covered.in_flight.extend(self.oracle.removed.iter().flatten());
@@ -490,11 +574,14 @@ impl RecoveryChecker for BarrierChecker {
             Observation::TransactionAborted { task, generation, checkpoint: Some(id), .. } => {
                 self.staging.uncommitted.abort((task, generation, id));
                 self.expiry.on_finished((task, generation, id));
+                let covering = self.restores.covering((task, generation, id));
+                self.on_discarded(task, |due| Some(due) == covering, **event);
             }
             Observation::Published { task, generation, checkpoint, records, commit } => {
                 let key = (task, generation, checkpoint);
                 if let Some(outputs) = self.take_published(key, records, commit, event) {
                     self.on_published(key, &outputs, event);
+                    self.on_discarded(task, |due| due <= checkpoint, **event);
                 }
             }
             Observation::TransactionExpired { .. } | Observation::TransactionLost { .. } => {
@@ -534,32 +621,9 @@ impl RecoveryChecker for BarrierChecker {
         }
     }
 
-    fn check_final_rows(
-        &mut self,
-        stored: &StoredRows,
-        findings: &mut Findings,
-    ) -> Result<(), Skipped> {
-        let StoredRows { rows, damaged_until } = stored;
-        let service = rows.first().and_then(|row| self.direct.services.service_of(row.node));
-        self.committed.compare(&self.dataflow, service, stored, findings);
-        if damaged_until.is_some() {
-            self.direct.check_rows_since_restart(&self.dataflow, rows, findings);
-            return Err(Skipped::DiskDamaged);
-        }
-        for row in rows {
-            if let Observation::RowKept { task, .. } = row.observation
-                && !self.is_sink(task, |delivery| delivery == Delivery::Idempotent)
-            {
-                continue;
-            }
-            let mut event = findings.begin_event(*row);
-            self.direct.on_observation(&self.dataflow, &self.history, &mut event);
-        }
-        Ok(())
-    }
-
     fn finish(&mut self, findings: &mut Findings) {
         self.oracle.release_buffers();
+        self.cut_input_at_stop(findings);
         if !self.defers_commits {
             let topology = &self.dataflow.topology;
             self.earlier.iter_mut().for_each(|earlier| earlier.finish(topology, findings));
@@ -571,24 +635,25 @@ impl RecoveryChecker for BarrierChecker {
             for check in
                 [CheckKind::NoLoss, CheckKind::NoDuplicate, CheckKind::State, CheckKind::Outputs]
             {
-                findings.record_check(check, Err(Skipped::CheckpointsLost));
+                findings.record_check(check, Err(Skipped::AlreadyDecided));
             }
-            return findings.record_order_check(&dataflow.topology, Err(Skipped::CheckpointsLost));
+            return findings.record_order_check(&dataflow.topology, Err(Skipped::AlreadyDecided));
         }
         findings.record_guarantee_checks(self.guarantee);
         let oracle_status = match (oracle.is_disabled, self.exactly_once) {
             (false, _) => Ok(()),
-            (true, false) => Err(Skipped::NoOracle),
-            (true, true) if self.restores.is_unrecoverable => Err(Skipped::CheckpointsLost),
-            (true, true) => Err(Skipped::AfterViolation),
+            (true, false) => return,
+            (true, true) => Err(Skipped::AlreadyDecided),
         };
         findings.record_check(CheckKind::State, oracle_status.clone());
         findings.record_check(CheckKind::Outputs, oracle_status.clone());
         let order_check = oracle_status.and_then(|()| {
-            if self.uncovered().is_some() || self.defers_commits {
+            if self.has_finished() {
+                let Oracle { removed, late, .. } = &self.oracle;
+                self.direct.finish(&self.dataflow, removed, late, findings);
+            } else if !self.oracle.is_cut_at_stop {
                 return Err(Skipped::Unfinished);
             }
-            self.direct.finish(&self.dataflow, &self.oracle.removed, &self.oracle.late, findings);
             if self.oracle.is_upgraded {
                 return Err(Skipped::Upgraded);
             }
@@ -687,8 +752,12 @@ impl RecoveryChecker for BarrierChecker {
         self.mixes_results || !self.skipped_outputs().is_empty()
     }
 
-    fn records_before_start(&self, spout: &Component) -> BTreeSet<Root> {
-        self.oracle.records_before_start(spout)
+    fn records_outside_life(&self, spout: &Component) -> BTreeSet<Root> {
+        self.oracle.records_outside_life(spout)
+    }
+
+    fn is_cut_at_stop(&self) -> bool {
+        self.oracle.is_cut_at_stop
     }
 
     fn is_upgraded(&self) -> bool {
@@ -775,8 +844,23 @@ impl RecoveryChecker for BarrierChecker {
         self.retained.all_lost
     }
 
-    fn lost_checkpoints(&self) -> Option<&Why> {
-        self.retained.undecided.as_ref()
+    fn effects(&self, component: ComponentId) -> RecordEffects<'_> {
+        self.lineage.effects(component)
+    }
+
+    fn open_transactions(&self) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        for sink in self.dataflow.topology.sinks() {
+            let own =
+                self.staging.sizes().filter(|(key, _)| sink.tasks().any(|task| task == key.0));
+            let count =
+                own.filter(|(key, _)| self.expiry.has_outlived_restore(*key)).count() as u64;
+            if count > 0 {
+                warnings
+                    .push(Warning::TransactionsLeft { sink: Name(sink.name.to_string()), count });
+            }
+        }
+        warnings
     }
 
     fn lost_transactions(&self) -> Vec<LostTransaction<'_>> {
@@ -785,13 +869,16 @@ impl RecoveryChecker for BarrierChecker {
         earlier.chain(self.expiry.lost_transactions()).collect()
     }
 
-    fn lost_outputs(&self) -> Option<(Why, LossProof)> {
+    fn destroyed_data(&self) -> Vec<Fate> {
+        let mut fates =
+            Vec::from_iter(self.earlier.iter().flat_map(|old| old.checker.destroyed_data()));
+        fates.extend(self.retained.fates.iter().chain(&self.expiry.assumed_loss).cloned());
         let outputs = self.expiry.destroyed_outputs() + self.direct.sums.destroyed_records;
-        let log = self.destroyed_log.clone().filter(|_| outputs > 0);
-        let destroyed =
-            log.map(|log| (Why::OutputsDestroyed { outputs }, LossProof::Outputs { log }));
-        let earlier = || self.earlier.iter().find_map(|old| old.checker.lost_outputs());
-        destroyed.or_else(|| self.expiry.undecided.clone()).or_else(earlier)
+        if let Some(log) = self.destroyed_log.clone().filter(|_| outputs > 0) {
+            let fate = Fate::new(FateRule::DestroyedOutputs, FateEffect::Lost, &log.who.0, outputs);
+            fates.push(Fate { proofs: vec![LossProof::Outputs { log }], ..fate });
+        }
+        fates
     }
 
     fn inherit(&mut self, savepoint: CheckpointId, snapshot: &CheckerSnapshot) {

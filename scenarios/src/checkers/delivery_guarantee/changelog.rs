@@ -34,7 +34,9 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::RecoveryChecker;
 use crate::checkers::checker::RunDescription;
-use crate::checkers::delivery_guarantee::record_sets::{RecordSet, TupleSet, count_duplicates};
+use crate::checkers::delivery_guarantee::record_sets::{
+    RecordEffects, RecordSet, TupleSet, count_duplicates,
+};
 use crate::outcome::DuplicateFacts;
 
 #[cfg(test)]
@@ -354,10 +356,8 @@ impl RecoveryChecker for ChangelogChecker {
         }
         findings.record_check(CheckKind::NoLoss, finished.then_some(()).ok_or(Skipped::Unfinished));
         findings.record_check(CheckKind::NoDuplicate, Ok(()));
-        findings.record_check(CheckKind::State, Err(Skipped::StateNotObserved));
         let outputs = if self.oracle.is_disabled { Err(Skipped::NotRepeated) } else { Ok(()) };
         findings.record_check(CheckKind::Outputs, outputs);
-        findings.record_order_check(&self.dataflow.topology, Err(Skipped::NeedsCheckpoints));
     }
 
     fn pending(&self) -> Option<Pending> {
@@ -367,6 +367,11 @@ impl RecoveryChecker for ChangelogChecker {
 
     fn in_flight(&self) -> u64 {
         self.inboxes.iter().map(|inbox| inbox.consumed.len() as u64).sum()
+    }
+
+    fn effects(&self, component: ComponentId) -> RecordEffects<'_> {
+        let ComponentEffects { applied, exempt, .. } = &self.effects[usize::from(component.0)];
+        RecordEffects { applied, exempt, earlier: None }
     }
 
     fn duplicates(&self) -> DuplicateFacts {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
-use stormglass_format::budget::{DestroyedCopy, LossProof};
+use stormglass_format::budget::DestroyedCopy;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::history::History;
@@ -14,15 +14,17 @@ use stormglass_reference::order_free::TupleWatermarks;
 use stormglass_reference::results::SinkResults;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
-use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::Witness;
 use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::barriers::snapshot::CheckerSnapshot;
+use super::record_sets::RecordEffects;
 use crate::checkers::checker::FaultEffects;
+use crate::outcome::DuplicateFacts;
+use crate::outcome::fates::{Fate, FateRule};
 use crate::outcome::rows::LostTransaction;
-use crate::outcome::{DuplicateFacts, Why};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OracleResults<'a> {
@@ -76,13 +78,6 @@ pub(crate) trait RecoveryChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>)
     where
         Self: Sized;
-    fn check_final_rows(
-        &mut self,
-        _stored: &StoredRows,
-        _findings: &mut Findings,
-    ) -> Result<(), Skipped> {
-        Err(Skipped::NeedsCheckpoints)
-    }
     fn on_fault(&mut self, _effects: &FaultEffects) {}
     /// Runs the checks that need the complete run, and records which checks ran or were skipped.
     fn finish(&mut self, findings: &mut Findings);
@@ -99,6 +94,7 @@ pub(crate) trait RecoveryChecker {
     fn in_flight(&self) -> u64;
     /// Returns the numbers of updates and outputs that took effect more than once.
     fn duplicates(&self) -> DuplicateFacts;
+    fn effects(&self, component: ComponentId) -> RecordEffects<'_>;
 
     /// Returns the windows that reopened because checkpoints do not save event time.
     fn reopened_windows(&self) -> Vec<ReopenedWindow> {
@@ -123,9 +119,13 @@ pub(crate) trait RecoveryChecker {
     fn has_mixed_results(&self) -> bool {
         false
     }
-    /// Returns the records of a spout that a start from offsets has skipped.
-    fn records_before_start(&self, _spout: &Component) -> BTreeSet<Root> {
+    /// Returns the records of a spout that a start from offsets has skipped, or a stop has left.
+    fn records_outside_life(&self, _spout: &Component) -> BTreeSet<Root> {
         BTreeSet::new()
+    }
+    /// Whether the job has stopped early, and is compared with a twin that has no later records.
+    fn is_cut_at_stop(&self) -> bool {
+        false
     }
     /// Whether the job has started from the state of a different or drained job.
     fn is_upgraded(&self) -> bool {
@@ -169,17 +169,20 @@ pub(crate) trait RecoveryChecker {
     fn is_state_lost(&self) -> bool {
         false
     }
-    /// Returns the reason if destroyed checkpoints prevent a verdict.
-    fn lost_checkpoints(&self) -> Option<&Why> {
-        None
+    /// Returns the fates of the data that faults have provably destroyed.
+    fn destroyed_data(&self) -> Vec<Fate> {
+        Vec::new()
+    }
+    /// Warns of the prepared transactions that have outlived the recovery of their task.
+    fn open_transactions(&self) -> Vec<Warning> {
+        Vec::new()
     }
     /// Returns the transactions that had to be committed, but will never be visible.
     fn lost_transactions(&self) -> Vec<LostTransaction<'_>> {
         Vec::new()
     }
-    /// Returns the reason and its proof if lost outputs prevent a verdict.
-    fn lost_outputs(&self) -> Option<(Why, LossProof)> {
-        None
+    fn has_lost_outputs(&self) -> bool {
+        self.destroyed_data().iter().any(|fate| fate.rule != FateRule::DestroyedCheckpoint)
     }
 
     /// Initializes the checker for a run that starts from another run's savepoint.

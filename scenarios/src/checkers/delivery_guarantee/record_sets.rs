@@ -165,12 +165,26 @@ impl RecordSet {
         let offsets = self.0.get(usize::from(root.partition().0));
         offsets.is_some_and(|offsets| offsets.contains(root.offset()))
     }
+    /// Adds the records of a partition to a flat bitmap.
+    pub(crate) fn add_to(&self, partition: Partition, bitmap: &mut [u64]) {
+        if let Some(offsets) = self.0.get(usize::from(partition.0)) {
+            offsets.add_to(bitmap);
+        }
+    }
     #[inline]
     pub(crate) fn insert(&mut self, root: Root) {
         if let Some(offsets) = self.0.get_mut(usize::from(root.partition().0)) {
             offsets.insert(root.offset());
         }
     }
+}
+
+/// The records that have reached a keyed bolt or a sink, or need not reach it.
+pub(crate) struct RecordEffects<'a> {
+    pub(crate) applied: &'a [TupleSet],
+    pub(crate) exempt: &'a RecordSet,
+    /// The records that earlier deployments have processed.
+    pub(crate) earlier: Option<&'a RecordSet>,
 }
 
 /// The set of tuples that have taken effect, by partition and child number.

@@ -8,10 +8,9 @@ use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::observation::files::FileEvent;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::{
-    AbortReason, CheckpointStep, Observation as O, OperationId, RegisterOp, Resource, Suspicion,
+    AbortReason, CheckpointStep, Observation as O, OperationId, RegisterOp, Suspicion,
 };
 use stormglass_cluster::raft::{Index, RaftPoint, Term};
-use stormglass_sim::net::Retransmissions;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -77,15 +76,11 @@ impl History {
                 now: self.now,
                 last_disturbed: &self.disturbed,
                 quorum_since: self.quorum_since,
-                coordinators_healthy_since: calm,
-                stores_healthy_since: calm,
+                calm_since: calm,
                 all_healthy_since: calm,
-                retransmissions: Retransmissions::default(),
                 idle_stores: Vec::new(),
                 uploads: Vec::new(),
                 ackers: Vec::new(),
-                executed: 0,
-                stalled_tasks: 0,
                 runnable: Vec::new(),
                 tables: Vec::new(),
                 non_member: None,
@@ -116,18 +111,6 @@ impl History {
 
 fn heartbeat() -> O {
     O::Heard { node: WORKER, generation: Generation(1), dismissed: Generation(0) }
-}
-
-fn idle_source(suppliers: Vec<NodeId>) -> RunnableTask {
-    let healthy_since = Instant::ZERO;
-    RunnableTask {
-        task: TaskId(1),
-        node: WORKER,
-        executed: 0,
-        suppliers,
-        awaited: Vec::new(),
-        healthy_since,
-    }
 }
 
 fn read_request(number: u32) -> O {
@@ -376,75 +359,16 @@ fn a_restoring_worker_is_not_suspected() {
 }
 
 #[test]
-fn tasks_work_while_others_wait() {
-    let running = O::Running { generation: Generation(1) };
-    let waits = |look: &mut ClusterSnapshot<'_>| look.stalled_tasks = 7;
-    let works = |look: &mut ClusterSnapshot<'_>| {
-        (look.stalled_tasks, look.executed) = (7, look.now.nanos())
+fn a_source_gets_time_to_reconnect_after_any_fault() {
+    let idle = |look: &mut ClusterSnapshot<'_>| {
+        look.runnable =
+            vec![RunnableTask { task: TaskId(1), node: WORKER, executed: 0, needs_peer: true }];
     };
-    assert_eq!(
-        start().observe(LEADER, running).inspect_for(20, waits).violated(),
-        [Invariant::NoStall]
-    );
-    assert_eq!(start().observe(LEADER, running).inspect_for(20, works).violated(), []);
-    assert_eq!(start().observe(LEADER, running).wait(20).violated(), []);
-    assert_eq!(start().inspect_for(20, waits).violated(), []);
-    let mut faulty = start();
-    faulty.disturbed.insert(WORKER, Instant(15_000_000_000));
-    assert_eq!(faulty.observe(LEADER, running).inspect_for(20, waits).violated(), []);
-}
-
-#[test]
-fn a_source_waits_only_for_a_fence_that_cannot_come() {
-    let (resource, generation) = (Resource::Store, Generation(1));
-    let fenced = O::Fenced { resource, node: STORE, generation };
-    let returned = O::ServiceReturned { resource, incarnation: 2 };
-    let stalls = |events: &[O], is_leader_cut_off: bool| {
-        let mut history = start();
-        history.observe(LEADER, O::Running { generation });
-        events.iter().for_each(|event| _ = history.observe(STORE, *event));
-        history.inspect_for(60, |look| {
-            if is_leader_cut_off {
-                look.coordinators_healthy_since = look.now;
-            }
-            look.runnable = vec![idle_source(vec![STORE])];
-        });
-        history.violated().contains(&Invariant::NoStall)
-    };
-    assert!(!stalls(&[], true));
-    assert!(!stalls(&[fenced, returned], true));
-    assert!(stalls(&[fenced, returned], false));
-    assert!(stalls(&[fenced, returned, fenced], true));
-}
-
-#[test]
-fn a_healthy_leader_with_a_majority_owes_the_fence() {
-    let leads = |term| O::Leads { term: Term(term) };
-    let follower = NodeId::new(1, 9);
-    let with_fault_at = |node| {
-        let mut history = start();
-        history.observe(LEADER, leads(1)).observe(LEADER, O::Running { generation: Generation(1) });
-        history.disturbed.insert(node, Instant::ZERO + Span::secs(1_000));
-        history
-    };
-    let stalls = |history: &mut History, seconds| {
-        history.inspect_for(seconds, |look| look.runnable = vec![idle_source(vec![STORE])]);
-        history.violated().contains(&Invariant::NoStall)
-    };
-    assert!(stalls(&mut with_fault_at(follower), 60));
-
-    let mut no_majority = with_fault_at(follower);
-    no_majority.quorum_since = Instant::ZERO + Span::secs(60);
-    assert!(!stalls(&mut no_majority, 62));
-    assert!(stalls(&mut no_majority, 60));
-
-    let stepped_down = O::Raft(RaftPoint::SteppedDown { term: Term(1) });
-    assert!(!stalls(with_fault_at(follower).observe(LEADER, stepped_down), 60));
-
-    let mut replaced = with_fault_at(LEADER);
-    assert!(!stalls(&mut replaced, 60));
-    assert!(!stalls(replaced.observe(follower, leads(2)), 2), "a new leader connects first");
-    assert!(stalls(&mut replaced, 60));
+    let mut history = start();
+    history.observe(LEADER, O::Running { generation: Generation(1) });
+    history.disturbed.insert(STORE, Instant::ZERO + Span::secs(60));
+    assert_eq!(history.inspect_for(65, idle).violated(), []);
+    assert_eq!(history.inspect_for(30, idle).violated(), [Invariant::NoStall]);
 }
 
 #[test]
@@ -453,16 +377,8 @@ fn a_runnable_task_makes_progress() {
     let task = TaskId(2);
     let free = |executed: fn(Instant) -> u64| {
         move |look: &mut ClusterSnapshot<'_>| {
-            let calm_since = look.healthy_since(WORKER);
             let executed = executed(look.now);
-            look.runnable = vec![RunnableTask {
-                task,
-                node: WORKER,
-                executed,
-                suppliers: Vec::new(),
-                awaited: Vec::new(),
-                healthy_since: calm_since,
-            }];
+            look.runnable = vec![RunnableTask { task, node: WORKER, executed, needs_peer: false }];
         }
     };
     let idle = free(|_| 7);
@@ -556,24 +472,6 @@ fn a_damaged_replica_is_replaced() {
     assert_eq!(history.violated(), [Invariant::DurableFiles]);
     let found = &history.checkers.violations()[0].finding;
     assert!(matches!(found, Finding::Cluster { process: STORE, .. }), "{found:?}");
-}
-
-#[test]
-fn only_retransmissions_on_its_path_prolong_a_repair() {
-    let (checkpoint, task) = (CheckpointId(4), TaskId(1));
-    let violated = |peer: NodeId, seconds| {
-        let mut history = start_with(|run| RunDescription { stores: vec![STORE], ..run });
-        history.observe(LEADER, O::Files(FileEvent::Flawed { store: STORE, checkpoint, task }));
-        history.inspect_for(seconds, |look| {
-            look.file_defects = vec![FileDefect::UnderReplicated(checkpoint, task)];
-            let period = Instant::ZERO..Instant::ZERO + Span::secs(3);
-            look.retransmissions.record(peer.machine, STORE.machine, period);
-        });
-        history.violated()
-    };
-    assert_eq!(violated(LEADER, 3), []);
-    assert_eq!(violated(LEADER, 5), [Invariant::DurableFiles]);
-    assert_eq!(violated(WORKER, 3), [Invariant::DurableFiles]);
 }
 
 #[test]

@@ -10,7 +10,6 @@ use super::mini::{Event, MiniEngine};
 use super::orders::fault_free_history;
 use super::{Invariant, conditions, insert, last, position, with_scenario};
 use crate::checkers::Checkers;
-use crate::outcome::Why;
 
 /// Checks a history, with or without the assumption that outages are shorter than the timeout.
 fn check_with_timeout(mini: &MiniEngine, events: &[Event], assumed: bool) -> Checkers {
@@ -60,12 +59,12 @@ fn a_loss_by_a_timeout_is_a_loss() {
 }
 
 #[test]
-fn a_violated_assumption_leaves_the_run_unjudged() {
+fn a_violated_assumption_allows_the_loss() {
     let (mini, events) = expired_history(250);
     let checkers = check_with_timeout(&mini, &events, true);
     assert_eq!(checkers.violations(), &[]);
-    let why = checkers.unjudged().expect("nobody can say").why;
-    assert!(matches!(why, Why::OutputsExpired { timeout: Span(250), .. }), "{why:?}");
+    let [fate] = &checkers.destroyed_data()[..] else { panic!("one loss") };
+    assert!(fate.rule.name() == "expired-outputs" && fate.accepted.is_some(), "{fate:?}");
 }
 
 #[test]
@@ -102,5 +101,5 @@ fn a_commit_attempt_counts_before_the_expiry_is_durable() {
     let checkers = check_with_timeout(&mini, &events, true);
     assert_eq!(checkers.violations(), &[]);
     assert!(checkers.is_complete());
-    assert!(checkers.unjudged().is_some());
+    assert!(checkers.recovery.has_lost_outputs());
 }

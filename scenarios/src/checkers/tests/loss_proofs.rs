@@ -158,9 +158,8 @@ fn outputs_are_lost_with_the_only_copy_of_them() {
     let handed_over = 1 + position(&events, is_its_precommit) as u64;
     let checkers = check_stalled(&mini, &events, 1, &[receiver_loss_proof(handed_over)]);
     assert_eq!(checkers.violations(), &[]);
-    let unjudged = checkers.unjudged().expect("some are lost");
-    assert_eq!((unjudged.cause, unjudged.proofs.len()), (Cause::OutOfBudget, 1));
-    assert!(matches!(unjudged.why, Why::OutputsDestroyed { .. }), "{:?}", unjudged.why);
+    let [fate] = &checkers.destroyed_data()[..] else { panic!("one loss") };
+    assert_eq!((fate.rule.name(), fate.proofs.len()), ("destroyed-outputs", 1));
     let another = LossProof::Outputs {
         log: destroyed(NodeId::new(20, 7), &service_log("receiver"), handed_over),
     };

@@ -15,7 +15,6 @@ use super::{
 };
 use crate::checkers::Checkers;
 use crate::checkers::checker::RunDescription;
-use crate::outcome::{Cause, Why};
 
 /// Checks a history of a cluster in which `fenced_stores` stores must be fenced. With `destroys`,
 /// checkpoints 1 and 2 are proven lost.
@@ -127,17 +126,15 @@ fn an_older_checkpoint_is_restored_if_the_newest_is_gone() {
     report_unreadable(&mut events, 2);
     let checkers = check_stores(&mini, &events, 1, true);
     assert_eq!((violations(&checkers), checkers.unjudged()), (vec![], None));
-    // With transactions, outputs are published twice, so the run cannot be judged.
+    // With transactions, outputs are published twice.
     let mini = run_with_stale_restore(Delivery::Transactional);
     let mut events = mini.events.clone();
     report_unreadable(&mut events, 2);
     let checkers = check_stores(&mini, &events, 1, true);
     assert_eq!(violations(&checkers), []);
-    let unjudged = checkers.unjudged().expect("it is visible twice");
-    let (gone_one, restored) = (CheckpointId(2), CheckpointId(1));
-    assert_eq!(unjudged.why, Why::CheckpointDestroyed { gone: gone_one, restored });
-    let proof = checkpoint_loss_proof(2, &[0, 1], &[0, 1]);
-    assert_eq!((unjudged.cause, unjudged.proofs), (Cause::OutOfBudget, vec![proof]));
+    let [fate] = &checkers.destroyed_data()[..] else { panic!("one fallback") };
+    assert!(fate.rule.name() == "destroyed-checkpoint" && fate.count > 0, "{fate:?}");
+    assert_eq!(fate.proofs, [checkpoint_loss_proof(2, &[0, 1], &[0, 1])]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use stormglass_reference_sql::meaning::RowCounts;
 use stormglass_reference_sql::run_oracle::comparison::Processing;
 use stormglass_reference_sql::table_input::InputGaps;
 use stormglass_verdict::checks::Skipped;
-use stormglass_verdict::finding::{Finding, OutputRow};
+use stormglass_verdict::finding::{Finding, WrongRows};
 use stormglass_verdict::report::Findings;
 
 use super::finished_run::{FinishedRun, RunEnd, abstained, keep_difference};
@@ -32,7 +32,7 @@ pub(super) fn judge(
     let gaps = run.gaps(sink);
     // Exact rows cannot describe records that may or may not have taken effect.
     if let Some(why) = run.cause_of(&gaps)
-        && (gaps.watermark.is_some() || run.oracle_table(sink).is_none())
+        && run.oracle_table(sink).is_none()
     {
         return Err(why);
     }
@@ -42,7 +42,7 @@ pub(super) fn judge(
     let (lasting, visible) = (run.oracle_table(sink), run.visible_table(reference, sink));
     let deduplicated = run.deduplicated_table(reference, sink);
     let exact = lasting.or(deduplicated.as_ref());
-    let table = exact.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
+    let table = exact.or(visible.as_ref()).ok_or(Skipped::AlreadyDecided)?;
     let processing = exact.map_or(run.processing(sink, table), |_| Processing::ExactlyOnce);
     if processing == Processing::Inexact {
         let RunEnd { restarts, replayed, .. } = *run.end;
@@ -65,9 +65,20 @@ pub(super) fn judge(
     if lasting.is_none() && reference.upsert_key().is_none() {
         remove_overwritten(topology, sink, &found, &mut wrong);
     }
-    if let Some(row) = wrong.keys().next() {
+    if gaps.watermark.is_some() {
+        // Rows that wait for event time are pending, and can replace those of a table with updates.
+        let can_change = table.has_updates
+            || reference.upsert_key().is_some()
+            || RowField::has_changes(topology, &sink.inputs[0]);
+        let differing = wrong.len();
+        wrong.retain(|_, surplus| *surplus > 0 && !can_change);
+        let open_cells = (differing - wrong.len()) as u64;
+        let (sink, cells) = (sink.name.to_string(), found.len() as u64 + open_cells);
+        results.push(ResultFacts { sink, cells, open_cells, ..ResultFacts::default() });
+    }
+    if !wrong.is_empty() {
         keep_difference(findings, sink, &wrong, &found);
-        let (rows, example) = (wrong.len() as u64, Some(OutputRow(row.clone())));
+        let (rows, example) = (wrong.len() as u64, WrongRows::new(&wrong));
         let finding = Finding::TableDiffers { component: sink.id, rows, example };
         findings.report(run.dataflow.subject_of(sink.id), finding, []);
     }

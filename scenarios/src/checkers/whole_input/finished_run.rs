@@ -82,7 +82,10 @@ impl FinishedRun<'_> {
     ) -> Option<SinkResults> {
         let is_direct =
             matches!(sink.kind, ComponentKind::Sink(Delivery::Plain | Delivery::Idempotent));
-        if !is_direct && self.oracle_table(sink).is_some() || self.recovery.has_mixed_results() {
+        if !is_direct && self.oracle_table(sink).is_some()
+            || self.recovery.has_mixed_results()
+            || self.recovery.is_cut_at_stop()
+        {
             return None;
         }
         Some(table_of(reference, &(self.end.outputs)(sink)?))
@@ -106,8 +109,9 @@ impl FinishedRun<'_> {
 
     /// Returns the reason if no job has processed the whole input of a sink.
     pub(super) fn check_table_is_final(&self, sink: &Component) -> Result<(), Skipped> {
-        let has_read_all =
-            self.recovery.has_finished() || self.recovery.has_stopped_after_completing(sink);
+        let has_read_all = self.recovery.has_finished()
+            || self.recovery.is_cut_at_stop()
+            || self.recovery.has_stopped_after_completing(sink);
         if !has_read_all {
             Err(Skipped::Unfinished)
         } else if self.recovery.is_upgraded()
@@ -135,8 +139,8 @@ impl FinishedRun<'_> {
     /// Returns the records that have certainly taken effect once in a sink. A timer can repeat or
     /// lose the rows of any record, and so can the timestamps of a distributed table.
     pub(super) fn exact_records(&self, sink: &Component) -> RecordsBySpout {
-        let keeps_writes = !last_write_wins(&self.dataflow.topology, sink)
-            && self.recovery.lost_outputs().is_none();
+        let keeps_writes =
+            !last_write_wins(&self.dataflow.topology, sink) && !self.recovery.has_lost_outputs();
         let Some(exact) = self.exact.filter(|_| keeps_writes) else { return RecordsBySpout::new() };
         let waits = |bolt: &Component| has_event_time(bolt) || bolt.timing.timer_slot.is_some();
         self.kept_records(sink, waits, &|spout, root| exact.contains(spout.id, root))
@@ -182,7 +186,7 @@ impl FinishedRun<'_> {
         let mut gaps = InputGaps::default();
         for spout in self.dataflow.upstream(sink) {
             for root in
-                &self.recovery.removed_records(spout) | &self.recovery.records_before_start(spout)
+                &self.recovery.removed_records(spout) | &self.recovery.records_outside_life(spout)
             {
                 let records = gaps.removed.entry(spout.name.to_string()).or_default();
                 records.insert(spout.position_of(root), removal);
@@ -211,8 +215,11 @@ impl FinishedRun<'_> {
             Some(Skipped::Upgraded)
         } else if gaps.is_empty() {
             None
+        } else if self.recovery.is_cut_at_stop() {
+            Some(Skipped::Unfinished)
         } else if self.input.is_unbounded && gaps.removed.is_empty() {
-            Some(Skipped::Endless)
+            // Rows that wait for event time are pending.
+            None
         } else {
             Some(Skipped::InputRemoved)
         }

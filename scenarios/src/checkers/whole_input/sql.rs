@@ -22,7 +22,7 @@ use stormglass_reference_sql::run_oracle::{JobOracle, SinkOracle};
 use stormglass_reference_sql::schedule::BoltRule;
 use stormglass_reference_sql::table_input::ReadOrder;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
-use stormglass_verdict::finding::{Finding, OutputRow, UserText};
+use stormglass_verdict::finding::{Finding, UserText, WrongRows};
 use stormglass_verdict::report::Findings;
 
 use super::finished_run::{FinishedRun, abstained, keep_difference};
@@ -137,6 +137,7 @@ impl<'a> SqlCheck<'a> {
         self.run.check_table_is_final(sink)?;
         let gaps = self.run.gaps(sink);
         let (gap, lacks_records) = (self.run.cause_of(&gaps), !gaps.removed.is_empty());
+        let is_whole = gap.is_none() && gaps.is_empty();
         let why = gap.clone().unwrap_or(Skipped::InputRemoved);
         let oracle = &self.oracle.with_gaps(oracle, gaps).ok_or(why)?;
         let visible = self.run.visible_table(oracle, sink);
@@ -146,7 +147,7 @@ impl<'a> SqlCheck<'a> {
             lasting.filter(|_| visible.is_none() || lacks_records || self.run.is_disturbed());
         let deduplicated = self.run.deduplicated_table(oracle, sink);
         let exact = lasting.or(deduplicated.as_ref());
-        let table = exact.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
+        let table = exact.or(visible.as_ref()).ok_or(Skipped::AlreadyDecided)?;
         let replayed = visible.as_ref().filter(|visible| !visible.differing_rows(table).is_empty());
         let rules = self.rules_before(sink);
         // A large run that has kept only a checksum is repeated if its rows are needed.
@@ -162,10 +163,15 @@ impl<'a> SqlCheck<'a> {
         }
         let at_any_time = self.whole.meaning(oracle).map_err(abstained)?;
         // Only the search for causes needs a sorted copy of the table.
-        let is_plain = gap.is_none() && replayed.is_none() && !self.whole.can_replace_rows(oracle);
+        let is_plain = is_whole && replayed.is_none() && !self.whole.can_replace_rows(oracle);
         if is_plain && at_any_time.is_exactly(table.rows()) && at_any_time.open_cell_count() == 0 {
             let (sink, cells) = (sink.name.to_string(), at_any_time.cell_count());
-            return Ok(ResultFacts { sink, cells, ..ResultFacts::default() });
+            return Ok(ResultFacts {
+                sink,
+                cells,
+                losses: at_any_time.losses,
+                ..ResultFacts::default()
+            });
         }
         let timed =
             self.run.end.clock.and_then(|clock| self.whole.meaning_at(oracle, &at_any_time, clock));
@@ -220,7 +226,7 @@ impl<'a> SqlCheck<'a> {
         {
             findings.report(self.run.dataflow.subject_of(sink.id), finding, []);
         }
-        if gap.is_some() && findings.violations().is_empty() {
+        if !is_whole && !self.run.end.is_plan_checked_later && findings.violations().is_empty() {
             plan.get_or_insert_with(|| self.whole.check_plan(oracle, &at_any_time));
         }
         plan.into_iter().for_each(|check| self.report_plan(sink, check, findings));
@@ -230,6 +236,7 @@ impl<'a> SqlCheck<'a> {
         Ok(ResultFacts {
             sink: sink.name.to_string(),
             cells,
+            losses: meaning.losses.clone(),
             open_cells,
             gap,
             deviations,
@@ -260,7 +267,7 @@ impl<'a> SqlCheck<'a> {
             version: Name(self.oracle.hosted.as_ref()?.loaded.flink.version.clone()),
             reference: Name(reference.into()),
             rows: wrong.count,
-            example: example(wrong),
+            example: WrongRows::new(&wrong.rows),
         })
     }
 
@@ -403,6 +410,19 @@ impl<'a> SqlCheck<'a> {
         repeated.into_iter().chain(wrong).collect()
     }
 
+    /// Returns wrong rows. One that has lost its key comes with the row that has kept it.
+    fn example(&self, sink: &Component, deviation: &Deviation, seen: &RowCounts) -> WrongRows {
+        let key = self.oracle.sink(&sink.name).and_then(|oracle| oracle.plan.upsert_key.as_ref());
+        match (deviation.hazard(), key, deviation.rows.first_key_value()) {
+            (Some(HazardKind::SinkKey), Some(key), Some(lost)) => {
+                let kept =
+                    seen.iter().find(|(row, _)| key.iter().all(|at| row[*at] == lost.0[*at]));
+                WrongRows::new(kept.into_iter().chain([lost]))
+            }
+            _ => WrongRows::new(&deviation.rows),
+        }
+    }
+
     /// Reports a deviation unless it is legal or allowed.
     fn report(
         &self,
@@ -411,7 +431,8 @@ impl<'a> SqlCheck<'a> {
         seen: &RowCounts,
         findings: &mut Findings,
     ) {
-        let (component, rows, example) = (sink.id, deviation.count, example(deviation));
+        let (component, rows, example) =
+            (sink.id, deviation.count, self.example(sink, deviation, seen));
         let finding = match &deviation.cause {
             DeviationCause::Unexplained => self
                 .of_flink(sink, "its query means", deviation)
@@ -449,7 +470,7 @@ impl<'a> SqlCheck<'a> {
             let finding = match (wrong_step, defect) {
                 (Some(step), _) => Finding::ControlStepDiffers { step: UserText(step) },
                 (None, Some(defect)) => {
-                    let (rows, example) = (defect.count, example(defect));
+                    let (rows, example) = (defect.count, WrongRows::new(&defect.rows));
                     self.of_flink(sink, "its query means, in a second run without faults", defect)
                         .unwrap_or(Finding::PlanDiffers { component: sink.id, rows, example })
                 }
@@ -469,8 +490,4 @@ fn arises_in_job(deviation: &Deviation, processing: Processing) -> bool {
         Some(HazardKind::SinkKey | HazardKind::SourceKey) => false,
         _ => !matches!(deviation.cause, RepeatedOutputs | DroppedUpdates),
     }
-}
-
-fn example(deviation: &Deviation) -> Option<OutputRow> {
-    deviation.rows.keys().next().cloned().map(OutputRow)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::ids::Partition;
+use stormglass_api::ids::{ComponentId, Partition};
 use stormglass_api::log::InputLog;
 use stormglass_api::state_table::Key;
 use stormglass_api::topology::Topology;
@@ -75,6 +75,7 @@ pub(super) fn cluster(
             ..scenario.checkpoint
         },
         state: KeyedStateSettings { backend, ..scenario.state },
+        changes_per_tuple: changes_per_tuple(scenario, topology),
         storage_engine: if backend == StateBackend::Embedded { Some(Arc::new(Redb)) } else { None },
         barriers: barriers(&scenario.checkpoint),
         store: StoreSettings { packet, ..scenario.store },
@@ -93,6 +94,11 @@ pub(super) fn cluster(
         directory: layout.directory().into(),
         shared_topics: layout.shared_topics.clone(),
     }
+}
+
+fn changes_per_tuple(scenario: &Scenario, topology: &Topology) -> SortedMap<ComponentId, u64> {
+    let flows = scenario.vertex_flows().into_iter();
+    flows.filter_map(|(name, flow)| Some((topology.find(name)?.id, flow.changed_bytes()))).collect()
 }
 
 fn zones(layout: &ClusterLayout, scenario: &Scenario) -> SortedMap<MachineId, u16> {
@@ -154,6 +160,7 @@ fn control(Scenario { cluster, disk, network, .. }: &Scenario) -> ControlSetting
             deploy_cpu: cluster.deploy_time,
             first_deploy_cpu: cluster.load_time,
             init_time: cluster.init_time,
+            has_blocklist: cluster.profile == scenario::Profile::Catalog,
             tasks_stay: !cluster.spread_tasks,
             restore_rate: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
             changelog_read_rate: Some(disk.bandwidth.0),
@@ -221,8 +228,6 @@ pub(super) fn script(
     topology: &Topology,
     plan: &Plan,
 ) -> Arc<[ClientStep]> {
-    /// Limited, because each failed savepoint of an upgrade restarts the job.
-    const UPGRADE_RETRIES: u32 = 9;
     let steps = plan.operations.iter().map(|planned| {
         let supervisor = || -> NodeId {
             let number = planned.operation.supervisor().expect("a scenario names it by number");
@@ -261,7 +266,7 @@ pub(super) fn script(
                 ClientOperation::Membership { voters, learners: learners.iter().map(id).collect() }
             }
         };
-        let retries = if planned.operation.is_upgrade() { UPGRADE_RETRIES } else { 0 };
+        let retries = if planned.operation.is_upgrade() { u32::MAX } else { 0 };
         ClientStep { at: planned.at, request, timeout: planned.patience, retries }
     });
     steps.collect()

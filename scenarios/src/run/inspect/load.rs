@@ -18,8 +18,6 @@ use crate::run::termination::Progress;
 
 /// Time between two samples of resources; 7 is prime, to meet all phases of the job.
 pub(super) const RESOURCE_INTERVAL: Span = Span::millis(700);
-/// Time for which a checkpoint must have moved state to count as a long transfer.
-const LONG_TRANSFER: Span = Span::secs(5);
 
 /// Samples which tasks are under back-pressure, how many tuples wait for each, and how much memory
 /// is in use.
@@ -41,25 +39,12 @@ pub(crate) fn resources(load: &LoadSampler, cluster: &SimulatedCluster) -> Resou
     total
 }
 
-/// Returns the bytes that the stores have read from and written to their disks.
-pub(crate) fn store_bytes(cluster: &SimulatedCluster) -> u64 {
-    let stores = cluster.layout.iter_nodes(Role::Store);
-    stores.filter_map(|store| cluster.world.usage(store.machine)).map(|used| used.disk).sum()
-}
-
 /// Samples which resources an unfinished job keeps busy.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ResourceSampler {
     pub during_input: Utilization,
     /// Since the last fault or progress, except between two checkpoints.
     pub while_stuck: Utilization,
-    /// Since the last fault or progress, even if checkpoints complete without any.
-    pub since_progress: Utilization,
-    /// Time at which a long transfer last moved state. Latency or loss can slow it down without
-    /// keeping anything busy.
-    pub long_transfer_at: Option<Instant>,
-    /// The part of `while_stuck` in which a checkpoint moved state.
-    transfer_time: Span,
     sampled_at: Instant,
     /// The totals at the last sample.
     totals: WorkTotals,
@@ -71,7 +56,6 @@ struct WorkTotals {
     /// CPU time of each task, in nanoseconds.
     task_nanos: Vec<u64>,
     store_requests: u64,
-    store_bytes: u64,
 }
 
 impl WorkTotals {
@@ -92,9 +76,6 @@ impl WorkTotals {
             let requests = increase(&mut self.store_requests, total);
             busy.push(Bottleneck::StoreRequests, objects.requests.time_for(requests));
         }
-        let bytes = increase(&mut self.store_bytes, store_bytes(cluster));
-        let is_transferring = bytes > 0 && metrics.has_expired_checkpoints();
-        busy.push(Bottleneck::StateTransfer, RESOURCE_INTERVAL * u64::from(is_transferring));
         busy
     }
 }
@@ -110,7 +91,6 @@ impl ResourceSampler {
         if now < self.sampled_at + RESOURCE_INTERVAL || progress.complete_at.is_some() {
             return;
         }
-        let bytes_before = self.totals.store_bytes;
         let mut busy = self.totals.advance(cluster);
         add_machines(&mut busy, cluster);
         if now <= Instant::ZERO + progress.input_duration {
@@ -119,24 +99,10 @@ impl ResourceSampler {
         let is_between_checkpoints = cluster.setup.scenario.recovery.takes_checkpoints()
             && cluster.world.watcher().phases(now).contains(Phase::BetweenCheckpoints)
             && !is_starting(cluster);
-        let is_transferring = self.totals.store_bytes > bytes_before
-            && cluster.setup.scenario.recovery.takes_checkpoints()
-            && !is_between_checkpoints
-            && !is_starting(cluster);
         if progress.stuck_since(cluster, faults) > self.sampled_at {
             self.while_stuck = Utilization::default();
-            self.transfer_time = Span::ZERO;
         } else if !is_between_checkpoints {
             self.while_stuck.add(RESOURCE_INTERVAL, &busy);
-            self.transfer_time += RESOURCE_INTERVAL * u64::from(is_transferring);
-        }
-        if is_transferring && self.transfer_time >= LONG_TRANSFER {
-            self.long_transfer_at = Some(now);
-        }
-        if progress.advanced_at.max(faults.healed_at) > self.sampled_at {
-            self.since_progress = Utilization::default();
-        } else {
-            self.since_progress.add(RESOURCE_INTERVAL, &busy);
         }
         self.sampled_at = now;
     }

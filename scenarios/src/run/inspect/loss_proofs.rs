@@ -10,6 +10,7 @@ use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name,
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
+use super::healthy_core;
 use crate::run::cluster::{ProcessFile, SimulatedCluster};
 use crate::run::faults::FaultInjector;
 
@@ -54,7 +55,8 @@ pub(crate) fn prove_losses(cluster: &mut SimulatedCluster, faults: &FaultInjecto
         let logs = nodes.filter_map(|node| last_damage(cluster, faults, node, &service_log(name)));
         outputs.extend(logs.map(|log| LossProof::Outputs { log }));
     }
-    for proof in quorum.into_iter().chain(outputs) {
+    for proof in quorum.into_iter().chain(outputs).chain(healthy_core::loss_proof(cluster, faults))
+    {
         cluster.world.watcher_mut().checkers.on_loss_proof(proof);
     }
 }

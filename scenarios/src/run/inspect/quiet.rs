@@ -271,6 +271,11 @@ impl QuietTime {
         })
     }
 
+    /// Returns the time by which the phases of polls and checkpoints can move a step or a row.
+    pub(crate) fn max_shift(&self, scenario: &Scenario) -> Span {
+        self.reading_time + checkpoint_period(scenario) * (scenario.checkpoints_per_record() + 1)
+    }
+
     /// Whether a job with barriers is past its [`FIRST_GAPS`].
     fn is_long(&self, cluster: &SimulatedCluster) -> bool {
         self.gaps > FIRST_GAPS && cluster.setup.scenario.recovery == RecoveryMechanism::Checkpoints
@@ -404,6 +409,10 @@ impl QuietTime {
     }
 }
 
+fn checkpoint_period(Scenario { checkpoint, .. }: &Scenario) -> Span {
+    checkpoint.adaptive.map_or(checkpoint.interval, |adaptive| adaptive.max) + checkpoint.min_pause
+}
+
 fn file_timeouts(scenario: &Scenario) -> Vec<FileTimeout> {
     let outputs = scenario.origin.script().map(|parsed| parsed.script().outputs());
     let tables = outputs.iter().flatten().filter_map(|output| output.target);
@@ -496,11 +505,9 @@ fn may_fire_at(
         TriggerEvent::Observed(_) => true,
         TriggerEvent::Entered(phase) => phase.protocol() != ProtocolKind::Recovery,
     });
-    let (now, Scenario { checkpoint, cluster: settings, .. }) =
-        (cluster.world.now(), &*cluster.setup.scenario);
-    let interval = checkpoint.adaptive.map_or(checkpoint.interval, |adaptive| adaptive.max);
+    let (now, scenario) = (cluster.world.now(), &*cluster.setup.scenario);
     // Supervisors have the rarest heartbeats.
-    let round = (interval + checkpoint.min_pause).max(settings.heartbeat_interval * 5);
+    let round = checkpoint_period(scenario).max(scenario.cluster.heartbeat_interval * 5);
     let counts = trigger
         .chain()
         .map(|stage| u64::from(stage.nth) + u64::from(stage.checkpoint.unwrap_or(0)));

@@ -3,7 +3,7 @@
 
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
-use crate::outcome::{RunOutcome, Verdict};
+use crate::outcome::RunOutcome;
 use crate::run::setup::{RecordOptions, Setup};
 
 /// With this number of runs, a single random choice of two goes unnoticed once in 256 times.
@@ -16,11 +16,11 @@ pub(crate) fn is_checked(setup: &Setup) -> bool {
     is_rust && setup.bugs.is_empty() && !setup.record.trusts_children
 }
 
-/// Puts a violation of `repeatable` first if the repetitions differ from each other.
+/// Adds a violation of `repeatable` if the repetitions differ from each other.
 pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
     use Invariant::{ConsistentCut, LegalOrder, OutputEqualsOracle, StateEqualsOracle};
-    let Verdict::Broken { violations } = &mut outcome.verdict else { return };
-    let first = violations[0].clone();
+    let violations = &mut outcome.findings.violations;
+    let Some(first) = violations.first().cloned() else { return };
     let is_of_oracle = matches!(first.finding, Finding::StateInField { .. })
         || [StateEqualsOracle, OutputEqualsOracle, LegalOrder, ConsistentCut]
             .contains(&first.invariant());
@@ -36,6 +36,6 @@ pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
     if (1..REPETITIONS).any(|_| repeat() != result) {
         let finding = Finding::RehearsalDiffers { seed: setup.plan.seed };
         violations.retain(|other| other.invariant() != Invariant::Repeatable);
-        violations.insert(0, Violation { finding, events: Vec::new(), ..first });
+        violations.push(Violation { finding, events: Vec::new(), ..first });
     }
 }

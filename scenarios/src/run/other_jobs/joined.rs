@@ -20,9 +20,10 @@ use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
+use stormglass_verdict::finding::UserText;
 use stormglass_verdict::layout::ClusterLayout;
 
-use crate::outcome::{RunOutcome, TopicFacts, Verdict};
+use crate::outcome::{Cause, RunOutcome, TopicFacts, Why};
 use crate::run::setup::{RecordOptions, Seal, Setup, Upstream, with_topic};
 use crate::run::{Run, conclusion};
 
@@ -105,26 +106,38 @@ impl Run {
             _ => (self.submitted.run(index - 1).sealer.sealed.clone(), None),
         };
         let is_cut_short = panicked.is_err() || self.first.cluster.world.exceeded().is_some();
-        let outcome = match index == 0 || is_cut_short {
-            true => Ok(self.conclude(panicked.err())),
-            false => catch_unwind(AssertUnwindSafe(|| {
-                let first = &mut self.first.cluster;
-                self.submitted
-                    .with_run(first, index - 1, |run| conclusion::final_checks(run, &Vec::new))
-            })),
+        let (job, outcome) = if index == 0 || is_cut_short {
+            (self.first.cluster.job(), Ok(self.conclude(panicked.err())))
+        } else {
+            let judged = catch_unwind(AssertUnwindSafe(|| {
+                self.submitted.with_run(
+                    &mut self.first.cluster,
+                    index - 1,
+                    conclusion::of_other_job,
+                )
+            }));
+            let job = self.submitted.run(index - 1).cluster.job();
+            (job, judged.map_err(|payload| self.check_panicked(&*payload)))
         };
         let Upstream { setup: Setup { scenario, topology, .. }, topic, .. } = upstream;
         let mut facts = TopicFacts {
             scenario: scenario.name.clone(),
-            verdict: "not judged, because a check has panicked".to_string(),
+            verdict: "broken, because a check has panicked".to_string(),
             sink: topology.component(topic.sink).name.to_string(),
             isolation: topic.isolation.name(),
             ..TopicFacts::default()
         };
-        outcome.iter().for_each(|outcome| facts.set_outcome(outcome));
+        match outcome {
+            Ok(outcome) => {
+                facts.set_outcome(&outcome);
+                facts.findings.adopt(outcome.findings, &job);
+            }
+            Err(panic) => facts.findings.violations.push(panic),
+        }
         let Some((seal, contents)) = sealed else {
             if queue.is_none() && std::mem::take(&mut facts.held) {
-                facts.verdict = "without a broker that has the topic".to_string();
+                let why = UserText(format!("no broker has the topic of {} in the end", job.name));
+                facts.findings.doubt(Cause::Undecided, Why::RowsNotComparable { why });
             }
             let records =
                 queue.map_or(vec![Vec::new(); topic.partitions.into()], |queue| queue.records);
@@ -149,8 +162,8 @@ impl Run {
 impl TopicFacts {
     /// Sets the facts that follow from the outcome of the job that publishes the topic.
     pub(crate) fn set_outcome(&mut self, outcome: &RunOutcome) {
-        self.held = outcome.verdict == Verdict::Holds;
-        self.verdict = outcome.verdict.summary();
+        self.held = outcome.findings.is_empty();
+        self.verdict = outcome.summary();
         self.children.add_run(&outcome.children);
         self.repeated = outcome.duplicates.outputs;
     }

@@ -23,7 +23,7 @@ use stormglass_verdict::finding::FindingTopology;
 
 use crate::observer::SubmittedObserver;
 use crate::outcome::rows::SinkRows;
-use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
+use crate::outcome::{Findings, RunOutcome, SubmittedFacts};
 use crate::run::boot;
 use crate::run::cluster::{JobRole, SimulatedCluster};
 use crate::run::conclusion;
@@ -196,9 +196,9 @@ impl SubmittedRuns {
             self.0.iter().zip(&first.world.watcher().submitted)
         {
             let violations = observer.checkers.violations().to_vec();
-            if !violations.is_empty() {
-                other.merge_verdict(Verdict::Broken { violations }, outcome);
-            }
+            outcome
+                .findings
+                .adopt(Findings { violations, doubts: Vec::new() }, &other.run.cluster.job());
         }
     }
 
@@ -206,12 +206,9 @@ impl SubmittedRuns {
     pub(crate) fn final_checks(&mut self, first: &mut SimulatedCluster, outcome: &mut RunOutcome) {
         for (index, other) in self.0.iter_mut().enumerate() {
             let (submitted, killed) = other.with_world(first, index, |run| {
-                (
-                    conclusion::final_checks(run, &Vec::new),
-                    run.cluster.world.watcher().checkers.killed_at(),
-                )
+                (conclusion::of_other_job(run), run.cluster.world.watcher().checkers.killed_at())
             });
-            let verdict = submitted.verdict.clone();
+            outcome.findings.adopt(submitted.findings.clone(), &other.run.cluster.job());
             outcome.children.add_run(&submitted.children);
             outcome.broken_identities.extend(submitted.broken_identities.clone());
             match (other.run.cluster.role, &mut outcome.topic) {
@@ -219,7 +216,6 @@ impl SubmittedRuns {
                 (_, Some(topic)) if index == 0 && topic.held => topic.set_outcome(&submitted),
                 _ => {}
             }
-            other.merge_verdict(verdict, outcome);
         }
     }
 }
@@ -251,6 +247,7 @@ impl SubmittedRun {
         outcome: &mut RunOutcome,
     ) {
         let SubmittedRun { at, run, .. } = self;
+        let verdict = submitted.summary();
         let name = run.cluster.setup.topology.name();
         // A topology can be submitted several times; number the later submissions.
         let prefix = match outcome.submitted.iter().filter(|job| job.topology == name).count() {
@@ -279,37 +276,19 @@ impl SubmittedRun {
             records: submitted.flow.records,
             late: submitted.late,
             restarts: submitted.restarts.len(),
-            verdict: submitted.verdict.summary(),
+            verdict,
         });
     }
+}
 
-    /// Makes the verdict of the first job as bad as that of this one.
-    fn merge_verdict(&self, verdict: Verdict, outcome: &mut RunOutcome) {
-        let run = &self.run;
-        let name = Name(run.cluster.setup.topology.name().to_string());
-        let summary = Name(verdict.summary());
-        match verdict {
-            Verdict::Broken { violations } => {
-                let places = run.cluster.layout.clone();
-                let topology = Arc::clone(&run.cluster.setup.topology);
-                let owner = FindingTopology { name, places, topology };
-                let attached = violations.into_iter().map(|violation| owner.attach(violation));
-                match &mut outcome.verdict {
-                    Verdict::Broken { violations } => violations.extend(attached),
-                    verdict => *verdict = Verdict::Broken { violations: attached.collect() },
-                }
-            }
-            Verdict::CouldNotJudge(unjudged) if outcome.verdict == Verdict::Holds => {
-                let scenario = Name(run.cluster.setup.scenario.name.clone());
-                let seed = outcome.seed;
-                let why = match run.cluster.role {
-                    JobRole::Upstream => Why::UpstreamFailed { scenario, seed, verdict: summary },
-                    _ => Why::SubmittedUnjudged { topology: name, verdict: summary },
-                };
-                let unjudged = Unjudged { why, ..unjudged };
-                outcome.verdict = Verdict::CouldNotJudge(unjudged);
-            }
-            _ => {}
+impl SimulatedCluster {
+    /// Returns the names with which another job's report tells the findings of this one.
+    pub(super) fn job(&self) -> FindingTopology {
+        let topology = Arc::clone(&self.setup.topology);
+        FindingTopology {
+            name: Name(topology.name().into()),
+            places: self.layout.clone(),
+            topology,
         }
     }
 }

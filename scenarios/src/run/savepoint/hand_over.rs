@@ -22,7 +22,7 @@ use super::state_match::{self, hosted_state};
 use super::{Savepoint, flink_warnings, store_export};
 use crate::checkers::succession::Succession;
 use crate::outcome::recording::FaultInterval;
-use crate::outcome::{Cause, RunOutcome, UpgradeEffect, UpgradeFacts, UpgradedState, Verdict, Why};
+use crate::outcome::{Cause, RunOutcome, UpgradeEffect, UpgradeFacts, UpgradedState, Why};
 use crate::run::cluster::SimulatedCluster;
 use crate::run::setup::Setup;
 
@@ -35,9 +35,6 @@ pub(crate) fn judge(
     stopped_at: Instant,
     mut outcome: RunOutcome,
 ) {
-    if matches!(outcome.unjudged().map(|it| it.cause), Some(Cause::Vacuous | Cause::NotSimulated)) {
-        outcome.verdict = Verdict::Holds;
-    }
     let mut saved = saved_progress(old, faults);
     let mut facts = UpgradeFacts::new(how, stopped_at, old.world.now(), &outcome);
     facts.failed_at = old.world.watcher().checkers.failure().map(|(at, _)| *at);
@@ -52,9 +49,9 @@ pub(crate) fn judge(
             origin.is_for_changed_job |=
                 how.changes_job && facts.states.iter().any(|it| it.effect != UpgradeEffect::Kept);
             let has_channels = origin.check_channels(&next.topology);
-            has_channels.map_err(|problem| Why::NoCheckpoint { why: Name(problem.message) })?;
+            has_channels.map_err(|problem| Why::NotSimulated { reason: Name(problem.message) })?;
         }
-        refusal(&facts.states).map_or(Ok(origin), Err)
+        Ok(origin)
     });
     saved.savepoint.iter_mut().for_each(|it| Arc::make_mut(it).is_for_changed_job |= is_changed);
     let name = Name(match next.deployments().0.len() {
@@ -63,31 +60,15 @@ pub(crate) fn judge(
     });
     let (places, topology) = (old.layout.clone(), Arc::clone(&old.setup.topology));
     let owner = FindingTopology { name, places, topology };
-    outcome.verdict = match (outcome.verdict, prepared) {
-        (Verdict::Broken { violations }, _) => {
-            let attach = |violation: Violation| match violation.finding {
-                Finding::Submitted { .. } | Finding::NoCheckpoints { .. } => violation,
-                _ => owner.attach(violation),
-            };
-            Verdict::Broken { violations: violations.into_iter().map(attach).collect() }
+    let of_old_job = std::mem::take(&mut outcome.findings);
+    outcome.findings.adopt(of_old_job, &owner);
+    if outcome.findings.is_empty() {
+        match (refusal(&facts), prepared) {
+            (Some(refused), _) => outcome.findings.violations.push(refused),
+            (None, Ok(origin)) => (next.savepoint, facts.has_started) = (origin, true),
+            (None, Err(why)) => outcome.findings.doubt(Cause::Undecided, why),
         }
-        (Verdict::CouldNotJudge(mut unjudged), _) => {
-            // A rescale keeps the components that the reason names.
-            let is_rescaled_jar = next.scenario.topology.jar.is_some() && !how.changes_job;
-            if !is_rescaled_jar && unjudged.why != Why::NoSavepoint {
-                unjudged.why = Why::OldJobUnjudged { verdict: Name(facts.verdict.clone()) };
-            }
-            Verdict::CouldNotJudge(unjudged)
-        }
-        (Verdict::Holds, Err(why @ Why::UpgradeRefused { .. })) => {
-            Verdict::not_judged(Cause::JobFailed, why)
-        }
-        (Verdict::Holds, Err(why)) => Verdict::not_judged(Cause::Undecided, why),
-        (Verdict::Holds, Ok(origin)) => {
-            (next.savepoint, facts.has_started) = (origin, true);
-            Verdict::Holds
-        }
-    };
+    }
     let origin = next.savepoint.as_deref();
     let start = Succession {
         at: facts.at,
@@ -193,18 +174,16 @@ fn starting_point(
     let origin = match (from, own_origin) {
         (StartFrom::Nothing, _) => None,
         (StartFrom::Offsets, _) => offsets(),
-        (StartFrom::Savepoint, _) if saved.savepoint.is_none() && is_cancelled => {
-            let why = "it had no readable savepoint when it was cancelled";
-            return Err(Why::NoCheckpoint { why: Name(why.into()) });
+        (StartFrom::Savepoint, _) => {
+            Some(Ok(saved.savepoint.clone().ok_or(Why::NoSavepoint { error: None })?))
         }
-        (StartFrom::Savepoint, _) => Some(Ok(saved.savepoint.clone().ok_or(Why::NoSavepoint)?)),
         (StartFrom::Checkpoint, Some(origin)) if origin.has_only_offsets => offsets(),
         (StartFrom::Checkpoint, Some(origin)) => Some(Ok(Arc::clone(origin))),
         (StartFrom::Checkpoint, None) => {
             last.map(|id| store_export::kept(old, id, checker.last_snapshot()))
         }
     };
-    origin.transpose().map_err(|problem| Why::NoCheckpoint { why: Name(problem.message) })
+    origin.transpose().map_err(|problem| Why::NoSavepoint { error: Some(Name(problem.message)) })
 }
 
 fn match_states(
@@ -224,13 +203,14 @@ fn match_states(
     Ok(all.into_iter().map(|found| hosted_state(found, ignores_unclaimed)).collect())
 }
 
-fn refusal(states: &[UpgradedState]) -> Option<Why> {
-    let refused = states.iter().filter(|state| state.effect.is_refusal());
-    refused.min_by_key(|state| state.effect).map(|state| Why::UpgradeRefused {
-        effect: Name(state.effect.name().to_string()),
-        component: Name(state.component.clone()),
-        reason: Name(state.reason.clone()),
-    })
+fn refusal(facts: &UpgradeFacts) -> Option<Violation> {
+    let refused = facts.states.iter().filter(|state| state.effect.is_refusal());
+    let state = refused.min_by_key(|state| state.effect)?;
+    let [effect, owner, reason] =
+        [state.effect.name(), &state.component, &state.reason].map(|text| Name(text.into()));
+    let subject = Subject::Component(owner.clone());
+    let finding = Finding::UpgradeRefused { effect, owner, reason };
+    Some(Violation { subject, finding, at: facts.at, events: Vec::new() })
 }
 
 /// Names the repeats and losses that follow from the ways to stop and to start.
@@ -346,8 +326,8 @@ pub(crate) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
         trace.earlier = before.earlier.iter().chain([before]).cloned().collect();
     }
     new.errors.extend(old.errors.iter().cloned());
-    if old.verdict != Verdict::Holds {
-        (new.verdict, new.checks) = (old.verdict.clone(), old.checks.clone());
+    if !facts.has_started {
+        (new.findings, new.checks) = (old.findings.clone(), old.checks.clone());
         (new.flow, new.recovery_time) = (old.flow.clone(), old.recovery_time);
         new.recoveries.clone_from(&old.recoveries);
         new.published.clone_from(&old.published);
@@ -387,9 +367,7 @@ pub(crate) fn carry_caveats(setup: &Setup, new: &mut RunOutcome) {
 fn lasting_subject(warning: &Warning) -> Option<&str> {
     match warning {
         Warning::FallsBehind { job: name, .. }
-        | Warning::GuaranteeEndsAtSink { sink: name, .. }
         | Warning::Program { component: name, .. }
-        | Warning::RowsTolerated { sink: name, .. }
         | Warning::RowsAfterCommit { sink: name, .. }
         | Warning::PartitionCommitFails { sink: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
@@ -398,7 +376,6 @@ fn lasting_subject(warning: &Warning) -> Option<&str> {
         | Warning::MisreadTime { table: name, .. }
         | Warning::UnusedTimes { table: name, .. }
         | Warning::TightWatermark { table: name, .. } => Some(&name.0),
-        Warning::SettingAssumed { condition } => Some(&condition.0),
         _ => None,
     }
 }
@@ -439,7 +416,7 @@ pub(crate) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome
             && !is_exactly_once;
         let [effect, component, state] = [state.effect.name(), &state.component, &state.state]
             .map(|text| Name(text.to_string()));
-        if is_allowed || is_within_guarantee || outcome.verdict != Verdict::Holds {
+        if is_allowed || is_within_guarantee || !outcome.findings.is_empty() {
             let warning = Warning::UpgradeDamage { effect, component, state };
             outcome.warnings.retain(|known| *known != warning);
             outcome.warnings.push(warning);
@@ -447,11 +424,11 @@ pub(crate) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome
             let subject = Subject::Component(component.clone());
             let finding = Finding::UpgradeHarmed { effect, owner: component, state };
             let violation = Violation { subject, finding, at, events: Vec::new() };
-            outcome.verdict = Verdict::Broken { violations: vec![violation] };
+            outcome.findings.violations.push(violation);
         }
     }
     if let Some((_, unknown)) = all().find(|(_, state)| state.effect == UpgradeEffect::Unknown)
-        && outcome.verdict == Verdict::Holds
+        && outcome.findings.is_empty()
         && !is_allowed
     {
         let why = UserText(format!(
@@ -459,6 +436,6 @@ pub(crate) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome
              allow its loss",
             unknown.state, unknown.component
         ));
-        outcome.verdict = Verdict::not_judged(Cause::Undecided, Why::RowsNotComparable { why });
+        outcome.findings.doubt(Cause::Undecided, Why::RowsNotComparable { why });
     }
 }

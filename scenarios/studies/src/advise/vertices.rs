@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stormglass_api::ids::ComponentId;
 use stormglass_api::topology::{Component, ComponentKind, Grouping};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Exchange, RecoveryMechanism, Scenario, Vertex};
+use stormglass_format::scenario::{Exchange, RecoveryMechanism, Scenario, StateBackend, Vertex};
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::recording::CheckpointEnd;
 use stormglass_scenarios::run::Setup;
@@ -29,16 +29,20 @@ const CLUSTER_KEYS: &str = "\
 /// # Errors
 /// If the run completes no checkpoint.
 pub fn as_vertices(
-    job: &Scenario,
+    mut setup: Setup,
     registry: &Registry,
     load: &(dyn Fn(&str) -> Result<InputFile, String> + Sync),
 ) -> Result<Scenario, Diagnostic> {
-    let mut setup = Setup::new(&Arc::new(job.clone()), registry, load, 0)?;
     let job = setup.scenario.clone();
     // Only checkpoints tell the size of the state.
     if !job.recovery.takes_checkpoints() {
         let variant = Variant::recovery(&job, RecoveryMechanism::Checkpoints, registry)?;
         setup = Setup::new(&variant.scenario, registry, load, 0)?;
+    }
+    if job.state.backend == StateBackend::Remote {
+        // The size of a remote checkpoint includes the old versions of its rows.
+        let state = &mut Arc::make_mut(&mut setup.scenario).state;
+        (state.backend, state.incremental, state.cache) = (StateBackend::File, true, None);
     }
     setup.plan.faults.clear();
     let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
@@ -125,7 +129,11 @@ pub fn as_vertices(
                 // At worst, each record changes another key.
                 let weight =
                     component.cells.iter().filter_map(|cell| cell.weight).max().map(u64::from);
-                let per_key = scenario.state.bytes_per_key.map(|size| size.0).or(weight);
+                let per_key = match scenario.state.bytes_per_key {
+                    Some(_) if job.recovery.uses_changelogs() => None,
+                    Some(size) => Some(size.0),
+                    None => weight,
+                };
                 vertex.changes = per_key.map(|bytes| Bandwidth((bytes as f64 * rate(id)) as u64));
             }
             ComponentKind::Spout(_) => {}

@@ -5,7 +5,6 @@
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Alignment, Scenario, StateBackend};
-use stormglass_format::vertices::CHANGED_BYTES;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Bandwidth;
 
@@ -63,8 +62,7 @@ pub(crate) fn checkpoint_time(scenario: &Scenario) -> f64 {
     let interval = checkpoint.interval.max(checkpoint.min_pause).as_secs_f64();
     let bytes = scenario.vertex_flows().into_iter().map(|(name, flow)| {
         let vertex = &topology.vertices[name];
-        let changes = vertex.changes.map_or(flow.rate * CHANGED_BYTES, |changes| changes.0 as f64);
-        (vertex.state.0 as f64).min(if is_incremental { changes * interval } else { f64::MAX })
+        (vertex.state.0 as f64).min(if is_incremental { flow.changes * interval } else { f64::MAX })
     });
     standstill(scenario) + store_time(scenario, bytes.sum(), working_machines(scenario))
 }

@@ -8,7 +8,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::problem::Diagnostic;
 use stormglass_inputs::file::Loader;
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
+use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Violation;
@@ -39,7 +39,7 @@ pub enum RegressionResult {
         bugs: Vec<Name>,
     },
     /// The run ended with the verdict `could-not-judge`.
-    Inconclusive { reason: Why },
+    Inconclusive { reason: Unjudged },
 }
 
 /// Runs a pinned case with its planted bugs, if it has any, and then without them.
@@ -64,13 +64,11 @@ pub fn check(
         return Ok(RegressionResult::Regressed { violation: violation.clone() });
     }
     let missing = find_unreached(&clean);
-    Ok(match (clean.verdict, missing) {
+    Ok(match (clean.unjudged(), missing) {
         // If the case has planted bugs, the run with them has already shown that it is effective.
         (_, Some(missing)) if case.bugs.is_empty() => missing,
-        (Verdict::CouldNotJudge(unjudged), _)
-            if case.bugs.is_empty() || unjudged.cause != Cause::Vacuous =>
-        {
-            RegressionResult::Inconclusive { reason: unjudged.why }
+        (Some(unjudged), _) if case.bugs.is_empty() || unjudged.cause != Cause::Vacuous => {
+            RegressionResult::Inconclusive { reason: unjudged.clone() }
         }
         _ => RegressionResult::Passed,
     })

@@ -41,7 +41,7 @@ use crate::campaign::{Next, SharedLoader};
 use crate::failure::case::{Case, Lines};
 use crate::failure::signature::{FailureKey, signature};
 use crate::planted_bugs;
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 use stormglass_verdict::layout::ClusterLayout;
@@ -240,12 +240,8 @@ impl CandidateRunner<'_> {
 
     fn passes_without_bugs(&self, candidate: &Candidate) -> bool {
         let clean = Candidate { bugs: Vec::new(), ..candidate.clone() };
-        match self.run(&clean).map(|outcome| outcome.verdict) {
-            Some(Verdict::Holds) => true,
-            // Without the bug, the faults may have nothing to hit.
-            Some(Verdict::CouldNotJudge(unjudged)) => unjudged.cause == Cause::Vacuous,
-            Some(Verdict::Broken { .. }) | None => false,
-        }
+        // Without the bug, the faults may have nothing to hit.
+        self.run(&clean).is_some_and(|outcome| outcome.holds_or_is_vacuous())
     }
 
     fn first_violation(&self, setup: Setup) -> Option<Violation> {
@@ -367,8 +363,7 @@ impl<'a> Shrinker<'a> {
         let outcome = setup.run();
         // Only this run checks that child processes repeat.
         let signature = signature(&outcome).ok_or_else(|| {
-            let message =
-                format!("the shrunk run does not fail again: {}", outcome.verdict.summary());
+            let message = format!("the shrunk run does not fail again: {}", outcome.summary());
             Diagnostic::new("", message).help("use the case as it is")
         })?;
         let text = Lines(self.search.best.text.to_toml());

@@ -4,6 +4,7 @@
 use stormglass_runner::signature::Signature;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation};
+use stormglass_verdict::pending::Obstacle;
 
 /// Returns the signature of the run's first violation. If no component is at fault, it names the
 /// role of the responsible processes, or `cluster`.
@@ -34,6 +35,12 @@ impl FailureKey {
             }
             Finding::HazardOccurred { hazard, .. } => Some(hazard.0.clone()),
             Finding::UpgradeHarmed { effect, .. } => Some(effect.0.clone()),
+            // Without `activate`, for example, any job stands still.
+            Finding::Unfinished { what } => match what.obstacle {
+                Some(Obstacle::Inactive) => Some("inactive".into()),
+                Some(Obstacle::Alignment { .. }) => Some("alignment".into()),
+                _ => None,
+            },
             _ => None,
         };
         FailureKey { invariant: violation.invariant(), subject: violation.subject.clone(), message }

@@ -83,6 +83,20 @@ const IDLE_SOURCES: &[&str] = &[
     "input.rate=4/s",
     "input.words.count=80",
 ];
+/// A job with open windows is drained.
+const DRAINED: &[&str] = &[
+    "twins=true",
+    "fault=[]",
+    "input={ rate='50/s', partitions=4, words={ count=300, vocabulary=5 } }",
+    "operation=[{ at='50%', stop-with-savepoint={ drain=true } }]",
+];
+/// Sources become idle in the minutes between two page views.
+const QUIET: &[&str] = &[
+    "twins=true",
+    "fault=[]",
+    "topology.settings={ window='2s', idle='1min' }",
+    "input={ rate='20/h', partitions=2, words={ count=6, vocabulary=5 } }",
+];
 /// A deduplication by event time.
 const FIRST_BIDS: &str = "topology.query='SELECT auction, price FROM (\
     SELECT *, ROW_NUMBER() OVER (PARTITION BY auction ORDER BY at) n FROM bid) WHERE n = 1'";
@@ -139,11 +153,11 @@ pub(super) const ROWS: &[Bug] = &[
         breaks RestoreLatest | Progress | DurableFiles),
     bug!(clients::bugs::QUERY_UNCONFIRMED in "queries" breaks CurrentAnswers),
     bug!(coordinator::bugs::RETRY_APPLIED_TWICE in "retries" breaks Linearizable),
-    bug!(task::bugs::COMMITTABLE_FORGOTTEN in "handover" breaks Progress | NoLoss),
+    bug!(task::bugs::COMMITTABLE_FORGOTTEN in "handover" breaks NoLoss | Progress),
     bug!(task::bugs::NOTIFY_PRECONDITION in "handover" breaks Progress),
-    bug!(task::bugs::ABORTED_WITH_CHECKPOINT in "handover" breaks Progress | NoLoss),
+    bug!(task::bugs::ABORTED_WITH_CHECKPOINT in "handover" breaks NoLoss | Progress),
     bug!(kafka::bugs::EXPIRED_UNFENCED in "paused-writer"
-        breaks Progress | NoLoss | OutputEqualsOracle),
+        breaks NoLoss | Progress | OutputEqualsOracle),
     bug!(task::bugs::FLUSH_NOT_AWAITED in "handover"
         with &["topology.sinks.publish=plain", "guarantee=at-least-once"],
         breaks NoLoss),
@@ -214,7 +228,7 @@ pub(super) const ROWS: &[Bug] = &[
         breaks ConsistentCut | NoLoss | Progress),
     bug!(task::bugs::NEWEST_TRANSACTION_RECOVERED in "handover" with &[
         "fault.3={on={event='checkpoint-completed',since='62%'},crash.who='worker-of:publish'}"],
-        breaks Progress | NoLoss),
+        breaks NoLoss | Progress),
     bug!(coordinator::bugs::DEPARTED_STILL_USED in "elastic" breaks OnlyMembers),
     bug!(task::bugs::NEXT_READ_AGAIN in "trees" breaks ReadOnce | PendingLimit),
     bug!(kafka::bugs::FENCED_SINK_CONTINUES in "paused-writer" breaks Progress | NoLoss),
@@ -229,13 +243,13 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(coordinator::bugs::SAVEPOINTS_NOT_MENDED in "replicated" breaks DurableFiles),
     bug!(kafka::bugs::PRE_COMMITS_COMPACTED in "handover"
         with &["fault.3.crash={who=\"receiver\",down=\"1s\"}"],
-        breaks Progress | NoLoss),
+        breaks NoLoss | Progress),
     bug!(checkpoint_store::bugs::FILE_NAME_NOT_SYNCED in "replicated" with &["disk.sync=50ms"],
         breaks DurableFiles),
     bug!(checkpoint_store::bugs::PIPELINE_FAILURE_HIDDEN in "replicated" breaks DurableFiles),
     bug!(checkpoint_store::bugs::STORE_MEMORY_LEAK in "replicated" breaks MemoryReleased),
     bug!(supervisor::bugs::SLOT_LEFT_EMPTY in "swarm-control" breaks Progress | NoStall),
-    bug!(stateful_bolts::bugs::ROLLBACK_KEEPS_TXID in "trees" breaks NoStall | Progress),
+    bug!(stateful_bolts::bugs::ROLLBACK_KEEPS_TXID in "trees" breaks Progress | NoStall),
     bug!(clients::bugs::LATE_ANSWER_TAKEN in "queries" breaks CurrentAnswers),
     bug!(task::bugs::LOCAL_LOAD_IGNORED in "states"
         with &["topology.cpu.alerts=1ms", "flow.credits=100"],
@@ -273,6 +287,8 @@ pub(super) const ROWS: &[Bug] = &[
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
     bug!(time::bugs::DISORDER_IGNORED in "page-views" with LATE_VIEWS,
         breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+    bug!(task::bugs::DRAIN_ENDS_ONE_PARTITION in "page-views" with DRAINED, breaks EqualsTwin),
+    bug!(task::bugs::IDLENESS_SKIPPED in "page-views" with QUIET, breaks EqualsTwin),
     bug!(task::bugs::END_OF_INPUT_MISSED in "page-views" with LATE_VIEWS,
         breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
     bug!(changelog::bugs::RESTORE_CUT_SHORT in "topics" breaks OutputEqualsOracle),
@@ -321,17 +337,17 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(postgres::bugs::UNDONE_CHANGES_READ in "database" breaks ServiceRules),
     bug!(postgres::bugs::OLD_KEY_MISSING in "database" breaks ServiceRules),
     bug!(postgres::bugs::READ_BEFORE_COMMIT in "database" breaks ServiceRules),
-    bug!(postgres::bugs::PREPARED_FORGOTTEN in "database" breaks Progress | NoLoss),
+    bug!(postgres::bugs::PREPARED_FORGOTTEN in "database" breaks NoLoss | Progress),
     bug!(postgres::bugs::COMMIT_PREPARED_DISCARDS in "database" breaks OutputEqualsOracle),
     bug!(postgres::bugs::PREPARED_COMMITTED_AT_START in "database" breaks VisibleOnlyWhenComplete),
     bug!(part_files::bugs::PART_NOT_TRUNCATED in "word-count" with PART_FILES,
         breaks VisibleOnlyWhenComplete),
     bug!(part_files::bugs::OPEN_PART_FORGOTTEN in "word-count" with PART_FILES,
-        breaks Progress | NoLoss),
+        breaks NoLoss | Progress),
     bug!(table_format::bugs::LAST_COMMIT_UNCHECKED in "word-count" with TABLE_FORMAT,
         breaks ServiceRules | NoDuplicate),
     bug!(table_format::bugs::LOST_RACE_IGNORED in "word-count" with TABLE_FORMAT,
-        breaks Progress | NoLoss),
+        breaks NoLoss | Progress),
     bug!(postgres::bugs::CONFLICT_IGNORED in "database" breaks NoLoss | OutputEqualsOracle),
     bug!(postgres::bugs::STANDBY_ANSWERS in "look-ups" breaks AcknowledgedRows),
     bug!(cassandra::bugs::EMPTY_REPLICA_ANSWERS in "table"
@@ -435,4 +451,16 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(cassandra::bugs::FIRST_BALLOT_COUNTS in "swarm-table" with UPDATES, breaks Linearizable),
     bug!(cassandra::bugs::BATCH_IN_PARTS in "swarm-table" with UPDATES,
         breaks ReplicasAgree | AcknowledgedRows),
+    bug!(task::bugs::LOCAL_STATE_OVERLOOKED in "word-count"
+        with &["state.backend=log", "fault=[{ at='50%', crash.who='worker' }]"],
+        breaks LocalRecovery),
+    bug!(barriers::bugs::CHECKPOINT_NEVER_EXPIRES in "word-count"
+        with &["fault=[{ at='20%', pause={ who='store', for='30s' } }]"],
+        breaks CheckpointSchedule),
+    bug!(coordinator::bugs::REBALANCE_KEEPS_WORKERS in "word-count"
+        with &["operation=[{ at='10%', rebalance.workers=1 }]"], breaks Rebalance),
+    bug!(coordinator::bugs::ACTIVATION_ONLY_CONFIRMED in "word-count"
+        with &["operation=[{ at='10%', activate={} }]"], breaks Operations),
+    bug!(raft::bugs::RAFT_PREVIOUS_TERM_UNCHECKED in "figure-eight"
+        breaks LogMatching | StateMachineSafety | DurableQuorum),
 ];

@@ -18,26 +18,10 @@ use super::useful_work;
 #[cfg(test)]
 mod tests;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Names)]
-#[names(what = "a verdict", plural = "verdicts")]
-pub enum SweepVerdict {
-    #[default]
-    Holds,
-    Hazard,
-    Broken,
-    CouldNotJudge,
-}
-
-impl SweepVerdict {
-    pub fn is_failure(self) -> bool {
-        matches!(self, SweepVerdict::Hazard | SweepVerdict::Broken)
-    }
-}
-
 /// Metrics of one run of a sweep. Times are in nanoseconds of virtual time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SweepFacts {
-    pub verdict: SweepVerdict,
+    pub verdict: Verdict,
     pub guarantee: String,
     pub digest: String,
     /// Duration of the run.
@@ -236,12 +220,7 @@ impl SweepFacts {
             outcome.longest_recovery().map_or([0; 6], |recovery| recovery.phases().map(nanos));
         let time = outcome.time.costliest().map(|costliest| costliest.all).unwrap_or_default();
         SweepFacts {
-            verdict: match outcome.verdict {
-                Verdict::Holds => SweepVerdict::Holds,
-                Verdict::Broken { .. } if outcome.verdict.is_hazard() => SweepVerdict::Hazard,
-                Verdict::Broken { .. } => SweepVerdict::Broken,
-                Verdict::CouldNotJudge(_) => SweepVerdict::CouldNotJudge,
-            },
+            verdict: outcome.verdict,
             guarantee: scenario.guarantee.to_string(),
             digest: outcome.digest.to_string(),
             ended_ns: outcome.ended.nanos(),

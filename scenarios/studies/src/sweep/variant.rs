@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use stormglass_format::allowance::FateRule;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, Override, RecoveryMechanism, Scenario};
 use stormglass_sim::settings::SettingsTree;
@@ -58,6 +59,11 @@ impl Variant {
         let reset = reset.filter_map(|key| Some(Override::new(key, defaults.find(key)?.clone())));
         let mut settings = Vec::from_iter(reset);
         settings.push(Override::new("recovery", label.as_str()));
+        if matches!(mechanism, RecoveryMechanism::Acking | RecoveryMechanism::Replay) {
+            // The comparison measures the state that these lose by design.
+            let lost = vec![FateRule::LostState.name().into()];
+            settings.push(Override::new("allow-hazards", SettingsTree::List(lost)));
+        }
         settings.extend(
             ["fault", "chaos"].map(|key| Override::new(key, SettingsTree::List(Vec::new()))),
         );

@@ -149,10 +149,6 @@ findings! {
         failed",
 
     [NoStall]
-    /// Tasks of a running job wait for credit, and none has executed anything.
-    NothingExecuted { tasks: u64, waited: Span }:
-        "runs the job, but no task has executed anything for {waited}, though {tasks:task} wait \
-        for credit and no fault is active",
     /// A runnable task executed nothing.
     TaskIdle { task: TaskId, waited: Span }:
         "has input for {task}, room for its output and nothing else to do, but {task} has executed \

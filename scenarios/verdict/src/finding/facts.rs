@@ -166,6 +166,27 @@ pub struct StateRow {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OutputRow(pub Vec<Value>);
 
+/// The first rows in which a table differs, with their surplus (above 0) or missing copies.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct WrongRows(pub Vec<(Vec<Value>, i64)>);
+
+impl WrongRows {
+    const MAX_ROWS: usize = 1_000;
+
+    pub fn new<'a>(rows: impl IntoIterator<Item = (&'a Vec<Value>, &'a i64)>) -> WrongRows {
+        let first = rows.into_iter().take(Self::MAX_ROWS);
+        WrongRows(first.map(|(row, copies)| (row.clone(), *copies)).collect())
+    }
+}
+
+/// A report fills in the rows, because it knows their columns.
+impl IsFact for WrongRows {
+    const FORM: &'static str = "text";
+    fn fact(&self) -> Fact {
+        Fact::Missing
+    }
+}
+
 /// An operation on a register of the metadata, as its client saw it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RegisterCall {

@@ -19,6 +19,8 @@ pub enum Invariant {
     OperatorEqualsSpecification,
     /// a bolt gives the same results for the same input and state, also after a restart
     Repeatable,
+    /// an operation or a shortcut of the simulator has the effect of the plainer run that it names
+    EqualsTwin,
     /// a task gets all tuples and watermarks that are due, in order, and no more
     LegalOrder,
     /// a completed checkpoint contains exactly what was sent before it

@@ -50,6 +50,7 @@ const PLANTED: &[Planted] = &[
     row(bugs::RAFT_SNAPSHOT_DROPS_TAIL, &[DurableQuorum], &[Snapshots, Swarm]),
     row(bugs::RAFT_LEASE_OUTLIVES_TRANSFER, &[LinearizableReads], &[Lease]),
     row(bugs::RAFT_TRANSFER_NEVER_ENDS, &[Progress], &[Reads]),
+    row(bugs::RAFT_PREVIOUS_TERM_UNCHECKED, &[LogMatching], &[Points, Isolation]),
 ];
 
 /// Asserts that each bug breaks one of its invariants within `seeds` runs, and that the same seed

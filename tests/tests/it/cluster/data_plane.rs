@@ -8,8 +8,8 @@ use stormglass_engine::task::bugs::{
     FETCHED_OFFSET_UNCHECKED, OFFSET_RESET_SILENT, SINK_WINDOW_IGNORED,
 };
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
-use stormglass_sim::time::Span;
+use stormglass_scenarios::outcome::fates::FateRule;
+use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_verdict::finding::Invariant;
 
@@ -52,14 +52,14 @@ fn hits(outcome: &RunOutcome, probe: &str) -> u64 {
 /// Asserts that the first violation breaks one of `invariants`.
 fn assert_breaks(outcome: &RunOutcome, invariants: &[Invariant]) {
     let first = outcome.violations().first();
-    let first = first.unwrap_or_else(|| panic!("seed {}: {:?}", outcome.seed, outcome.verdict));
+    let first = first.unwrap_or_else(|| panic!("seed {}: {:?}", outcome.seed, outcome.findings));
     assert!(invariants.contains(&first.invariant()), "seed {}: {first:?}", outcome.seed);
 }
 
 fn unjudged_reason(outcome: &RunOutcome) -> &Why {
-    match &outcome.verdict {
-        Verdict::CouldNotJudge(unjudged) => &unjudged.why,
-        verdict => panic!("seed {}: {verdict:?}", outcome.seed),
+    match outcome.unjudged() {
+        Some(unjudged) => &unjudged.why,
+        _ => panic!("seed {}: {:?}", outcome.seed, outcome.findings),
     }
 }
 
@@ -78,8 +78,8 @@ fn a_poison_record_is_a_dead_letter_or_the_end() {
         let strict = with_crash(&["input.poison=0.1%..0.3%", "topology.name=strict-words"]);
         let outcome = run(&strict, seed, None);
         let why = unjudged_reason(&outcome);
-        let Why::RecordFails { error, .. } = why else { panic!("seed {seed}: {why:?}") };
-        assert_eq!(error.0, "not a word");
+        let Why::CodeFails { failure } = why else { panic!("seed {seed}: {why:?}") };
+        assert_eq!(failure.error.0, "not a word");
     }
 }
 
@@ -112,8 +112,8 @@ fn expired_records_are_reported() {
         assert_holds(&run(&with_crash(&short), seed, None));
         let outcome = run(&with_crash(&long), seed, None);
         let why = unjudged_reason(&outcome);
-        let Why::RecordsGone { retention, .. } = why else { panic!("seed {seed}: {why:?}") };
-        assert_eq!(*retention, Some(Span::secs(3)));
+        assert!(matches!(why, Why::Unfinished { .. }), "seed {seed}: {why:?}");
+        assert!(outcome.fates.count(FateRule::Retention) > 0, "seed {seed}");
         let outcome = run(&with_crash(&long), seed, Some(OFFSET_RESET_SILENT));
         assert_breaks(
             &outcome,
@@ -121,7 +121,7 @@ fn expired_records_are_reported() {
         );
         let lost =
             outcome.violations().iter().any(|broken| broken.invariant() == Invariant::NoLoss);
-        assert!(lost, "seed {seed}: {:?}", outcome.verdict);
+        assert!(lost, "seed {seed}: {:?}", outcome.findings);
     }
 }
 
@@ -205,8 +205,7 @@ crash = { who = "worker" }
         let outcome = run(&scenario, seed, None);
         assert_holds(&outcome);
         assert!(outcome.faults.iter().all(|fault| fault.took_effect), "{:?}", outcome.faults);
-        let why = unjudged_reason(&run(&late, seed, None)).clone();
-        assert!(matches!(why, Why::RecordsGone { retention: None, .. }), "seed {seed}: {why:?}");
+        assert!(run(&late, seed, None).fates.count(FateRule::Retention) > 0, "seed {seed}");
     }
 }
 

@@ -7,7 +7,6 @@
 
 use std::ops::Range;
 
-use stormglass_scenarios::outcome::{Verdict, Why};
 use stormglass_studies::planted_bugs;
 use stormglass_tests::production::scenario;
 use stormglass_tests::runs::{range_from_env, setup};
@@ -22,7 +21,7 @@ fn scenario_numbers(default: Range<u64>) -> Range<u64> {
 fn jobs_that_keep_up_hold() {
     let check = |number| {
         let outcome = setup(&scenario(number, (5, 90), ""), number).run();
-        (outcome.verdict.name() != "holds").then(|| format!("{number}: {:?}", outcome.verdict))
+        (outcome.verdict.name() != "holds").then(|| format!("{number}: {:?}", outcome.findings))
     };
     let failures: Vec<String> = scenario_numbers(1..4).filter_map(check).collect();
     assert!(failures.is_empty(), "{}: {failures:#?}", failures.len());
@@ -35,13 +34,15 @@ fn overload_is_named_with_its_component() {
         let setup = setup(&scenario(number, (120, 300), ""), number);
         let topology = setup.topology.clone();
         let outcome = setup.run();
-        let named = match outcome.unjudged().map(|unjudged| &unjudged.why) {
-            Some(Why::Overloaded { bottleneck: Some(Bottleneck::Task(task)), .. }) => {
-                &topology.component_of(*task).name
-            }
+        let named = match outcome
+            .shortfall
+            .filter(|rates| !rates.is_tolerable)
+            .and_then(|rates| rates.bottleneck)
+        {
+            Some(Bottleneck::Task(task)) => &topology.component_of(task).name,
             _ => "none",
         };
-        (named != "count").then(|| format!("{number}: {:?}", outcome.verdict))
+        (named != "count").then(|| format!("{number}: {:?}", outcome.findings))
     };
     let failures: Vec<String> = scenario_numbers(0..8).step_by(4).filter_map(check).collect();
     assert!(failures.is_empty(), "{}: {failures:#?}", failures.len());
@@ -58,7 +59,7 @@ fn a_planted_bug_is_found_after_a_crash() {
         let outcome = setup.run();
         if outcome.restored_checkpoints() > 0 {
             restored += 1;
-            broken += u64::from(matches!(outcome.verdict, Verdict::Broken { .. }));
+            broken += u64::from(outcome.verdict.is_failure());
         }
     }
     println!("{broken} of {restored} that restored a checkpoint are broken");

@@ -39,7 +39,7 @@ fn skipped_percent(outcome: &RunOutcome) -> u64 {
 /// move by two intervals of checkpoints, whose phase depends on random delays.
 fn assert_skips_nothing_else(text: &str) -> RunOutcome {
     let [fast, full] = [true, false].map(|skips| setup_of(text, 1, skips).run());
-    assert_eq!(results(&fast), results(&full), "{text}\n{:?}", fast.verdict);
+    assert_eq!(results(&fast), results(&full), "{text}\n{:?}", fast.findings);
     assert!(skipped_percent(&fast) > 40 && full.quiet.is_empty(), "{text}\n{:?}", fast.quiet);
     let [counted, real] = [&fast, &full].map(|outcome| outcome.checkpoints.completed);
     assert!(counted.abs_diff(real) <= 2, "{text}\n{counted} checkpoints instead of {real}");
@@ -221,7 +221,7 @@ fn stretched_generated_jobs_have_the_same_results() {
             full.push(start.fork(full.len() as u64).finish());
         }
         println!("seed {seed}: {} % skipped, {} full runs", skipped_percent(&fast), full.len());
-        assert!(!differs(0, &full), "seed {seed}: {:?}\n{text}", fast.verdict);
+        assert!(!differs(0, &full), "seed {seed}: {:?}\n{text}", fast.findings);
         assert!(!differs(1, &full), "seed {seed}: {} restarts\n{text}", fast.restarts.len());
         if differs(2, &full) {
             assert_only_random_rows_differ(&fast, &full);

@@ -127,7 +127,7 @@ fn a_fault_that_would_lose_no_change_has_no_effect() {
     {
         let faults = format!("fault=[{{ at = '20%', {fault} }}]");
         let outcome = setup(&[&faults], inserts).unwrap().run();
-        assert!(outcome.violations().is_empty(), "{:?}", outcome.verdict);
+        assert!(outcome.violations().is_empty(), "{:?}", outcome.findings);
         assert!(!outcome.faults[0].took_effect, "{fault}");
     }
 }

@@ -109,7 +109,7 @@ fn no_commit_is_accepted_if_acks_take_longer_than_the_poll_interval() {
 fn the_checker_finds_a_partition_that_is_assigned_before_it_is_revoked() {
     let mut setup = prepare(&[CONSUMER_PROTOCOL]).unwrap();
     setup.bugs.push(ASSIGNED_BEFORE_REVOKED);
-    let verdict = format!("{:?}", setup.run().verdict);
+    let verdict = format!("{:?}", setup.run().findings);
     assert!(verdict.contains("which it had assigned to"), "{verdict}");
 }
 

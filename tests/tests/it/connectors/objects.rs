@@ -1,7 +1,7 @@
 //! Checkpoints in an object store.
 
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::{Cause, Verdict};
+use stormglass_scenarios::outcome::Cause;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
@@ -25,7 +25,7 @@ fn a_limit_of_requests_delays_checkpoints() {
 fn too_few_requests_are_no_bug() {
     let settings = ["fault=[]", "input.words.count=4000", "store.objects.requests=5/s"];
     let outcome = setup(&scenario("objects", &settings), 1).run();
-    let Verdict::CouldNotJudge(why) = &outcome.verdict else { panic!("{:?}", outcome.verdict) };
+    let Some(why) = outcome.unjudged() else { panic!("{:?}", outcome.findings) };
     assert_eq!(why.cause, Cause::Overloaded, "{why:?}");
 }
 

@@ -148,7 +148,8 @@ fn the_log_of_a_service_is_proved_to_be_gone() {
             crash = { who = 'out', down = '1s' } },
     ]";
     let outcome = run("{ kind = 'postgres' }", &[faults], &[], 1);
-    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.verdict));
-    let [LossProof::Outputs { log }] = &unjudged.proofs[..] else { panic!("{unjudged:?}") };
+    assert_eq!(outcome.verdict.name(), "hazard", "{:?}", outcome.findings);
+    let loss = outcome.fates.harms().next().expect("outputs are lost");
+    let [LossProof::Outputs { log }] = &loss.proofs[..] else { panic!("{loss:?}") };
     assert_eq!((log.file.0.as_str(), log.fault), ("out/transactions.log", Some(1)));
 }

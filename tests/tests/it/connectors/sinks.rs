@@ -1,7 +1,7 @@
 //! Sinks of every kind, and data loss through transaction timeouts.
 
 use stormglass_format::budget::LossProof;
-use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_verdict::finding::{Finding, Invariant};
@@ -23,16 +23,15 @@ fn an_outage_beyond_the_transaction_timeout_loses_records() {
         for assumption in [&[][..], &["assume=[]"]] {
             assert_holds(&outage("7500ms", assumption, seed));
         }
-        let Verdict::CouldNotJudge(unjudged) = outage("10s", &[], seed).verdict else {
-            panic!("seed {seed}: the assumption was not so")
-        };
-        assert!(matches!(unjudged.proofs[..], [LossProof::Assumption { .. }]), "{unjudged:?}");
-        let Why::OutputsExpired { outage: lasted, timeout, .. } = unjudged.why else {
-            panic!("seed {seed}: {unjudged:?}")
+        let assumed = outage("10s", &[], seed);
+        assert_holds(&assumed);
+        let loss = assumed.fates.harms().next().expect("outputs have expired");
+        let [LossProof::Assumption { outage: lasted, timeout }] = loss.proofs[..] else {
+            panic!("seed {seed}: {loss:?}")
         };
         assert!(lasted >= timeout && lasted < Span::secs(13) && timeout == Span::secs(10));
         let broken = outage("10s", &["assume=[]"], seed);
-        let [violation] = broken.violations() else { panic!("seed {seed}: {:?}", broken.verdict) };
+        let [violation] = broken.violations() else { panic!("seed {seed}: {:?}", broken.findings) };
         assert_eq!(violation.invariant(), Invariant::NoLoss);
         let Finding::OutputsExpired { outage: lasted, timeout, enough, .. } = violation.finding
         else {

@@ -112,7 +112,7 @@ fn a_plain_sink_repeats_itself_to_its_readers() {
 fn a_broken_job_breaks_the_run_of_its_reader() {
     let outcome =
         downstream_setup("outage", "'fault.1.isolate.for=10s', 'assume=[]'", &[], 0).run();
-    assert_eq!(outcome.verdict.summary(), "broken (no-loss)");
+    assert_eq!(outcome.summary(), "broken (no-loss)");
     let TopicFacts { held, verdict, lost, .. } = facts(&outcome);
     assert!(!held && verdict == "broken (no-loss)" && *lost > 0, "{:?}", outcome.topic);
 }

@@ -139,11 +139,11 @@ fn an_idle_partition_causes_no_replay() {
 }
 
 #[test]
-fn a_partition_that_waits_for_a_silent_one_is_not_judged() {
+fn a_partition_that_waits_for_a_silent_one_breaks_progress() {
     let settings = ["input.endless=true"];
     let unheld = run_and_check(case("aligned-watermarks.toml", &settings));
-    let is_named = |text: &str| text.starts_with("p0 is not read") && text.contains("waits for p1");
-    assert!(matches!(&unheld, Err(JobFailure::NotJudged(text)) if is_named(text)), "{unheld:?}");
+    let is_named = |text: &str| text.starts_with("unfinished") && text.contains("waits for p1");
+    assert!(matches!(&unheld, Err(JobFailure::Broken(text)) if is_named(text)), "{unheld:?}");
 }
 
 #[test]
@@ -179,22 +179,11 @@ fn an_input_that_is_idle_at_a_savepoint_holds_no_window_back() {
 }
 
 #[test]
-fn a_standby_replica_does_not_hide_that_aligned_watermarks_wait() {
-    let verdict = run_and_check(case("not-judged/standby-of-an-aligned-source.toml", &[]));
-    let is_named = |text: &str| text.contains("aligns watermarks");
-    assert!(matches!(&verdict, Err(JobFailure::NotJudged(text)) if is_named(text)), "{verdict:?}");
-}
-
-#[test]
 #[ignore = "slow: many or long runs"]
-fn a_saturated_disk_is_named_as_the_reason_for_no_progress() {
-    for name in ["saturated-disk-with-active-replication", "saturated-disks-in-deployments"] {
-        let verdict = run_and_check(case(&format!("not-judged/{name}.toml"), &[]));
-        assert!(
-            matches!(&verdict, Err(JobFailure::NotJudged(why)) if why.contains("disk")),
-            "{name}: {verdict:?}"
-        );
-    }
+fn deployments_on_saturated_disks_need_a_longer_timeout() {
+    let verdict = run_and_check(case("not-judged/saturated-disks-in-deployments.toml", &[]));
+    let is_named = |why: &str| why.contains("--set cluster.deploy-timeout");
+    assert!(matches!(&verdict, Err(JobFailure::NotJudged(why)) if is_named(why)), "{verdict:?}");
 }
 
 #[test]
@@ -208,28 +197,31 @@ fn a_backlog_in_the_channels_is_overload() {
 #[test]
 fn an_error_on_a_legal_replay_is_a_failure_of_the_job() {
     let outcome = case("not-judged/replayed-key-of-a-json-object.toml", &[]).run();
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
-    assert_eq!(why, Some("replay-fails"), "{:?}", outcome.verdict);
+    assert!(
+        outcome.code_failure().is_some_and(|failure| failure.needs_replay),
+        "{:?}",
+        outcome.findings
+    );
 }
 
 #[test]
 fn few_records_that_cause_many_changes_are_overload() {
     let outcome = case("not-judged/stacked-limits.toml", &[]).run();
     let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
-    assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
+    assert_eq!(why, Some("overloaded"), "{:?}", outcome.findings);
 }
 
 #[test]
 fn a_replay_that_the_store_cannot_take_in_time_is_overload() {
     let outcome = case("not-judged/replays-and-a-throttled-store.toml", &[]).run();
     let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
-    assert_eq!(why, Some("replays-throttled"), "{:?}", outcome.verdict);
+    assert_eq!(why, Some("overloaded"), "{:?}", outcome.findings);
 }
 
 #[test]
 fn late_ticks_of_an_overloaded_acker_are_no_leak() {
     let outcome = case("not-judged/late-ticks-of-an-acker.toml", &[]).run();
-    assert!(outcome.violations().is_empty(), "{:?}", outcome.verdict);
+    assert!(outcome.violations().is_empty(), "{:?}", outcome.findings);
 }
 
 #[test]
@@ -246,6 +238,6 @@ fn a_row_of_an_unaudited_key_waits_behind_the_last_watermark() {
     let scenario = Arc::new(Scenario::parse_with(&text, file, &["input.rate=20000/s"]).unwrap());
     let input = |_: &str| Ok(InputFile::from_text(csv.clone()));
     let outcome = Setup::new(&scenario, &Registry::default(), &input, 0).unwrap().run();
-    assert!(outcome.violations().is_empty(), "{:?}", outcome.verdict);
+    assert!(outcome.violations().is_empty(), "{:?}", outcome.findings);
     assert!(outcome.checked(CheckKind::SampledAudit) && outcome.checked(CheckKind::WholeInput));
 }

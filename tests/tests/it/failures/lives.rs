@@ -90,7 +90,7 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
     for seed in range_from_env("TRACED_JOBS", 130..200) {
         let setup = setup_of(&GeneratedJob::draw(seed), &[]).unwrap();
         let (plain, outcome) = (setup.clone().run(), lives::traced(setup.clone()).run());
-        assert_eq!((plain.digest, &plain.verdict), (outcome.digest, &outcome.verdict), "{seed}");
+        assert_eq!((plain.digest, &plain.findings), (outcome.digest, &outcome.findings), "{seed}");
         let (scenario, topology) = (&*setup.scenario, &*setup.topology);
         let finders = finders_of(&outcome, &ClusterLayout::new(scenario));
         let Some(finder) = finders.last().filter(|_| outcome.verdict == Verdict::Holds) else {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::fates::FateRule;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
@@ -67,9 +68,11 @@ fn destroyed_remote_state_is_reported_as_lost() {
         );
         let scenario = Arc::new(Scenario::parse(&text, "regression.toml").expect("a scenario"));
         let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1).expect("a run");
-        let verdict = setup.run().verdict;
-        let Verdict::CouldNotJudge(unjudged) = &verdict else { panic!("{interval}: {verdict:?}") };
-        assert_eq!(unjudged.why, Why::AllCheckpointsDestroyed);
+        let outcome = setup.run();
+        let Some(unjudged) = outcome.unjudged() else {
+            panic!("{interval}: {:?}", outcome.findings)
+        };
+        assert!(matches!(unjudged.why, Why::Unfinished { .. }) && !unjudged.proofs.is_empty());
     }
 }
 
@@ -254,11 +257,12 @@ fn copies_of_tasks_count_for_the_load_of_their_worker() {
 }
 
 /// Faults destroyed the newest savepoint, and the job fell back to the preceding checkpoint. The
-/// checkers had discarded that checkpoint and reported duplicates. Such a run is now out of budget.
+/// checkers had discarded that checkpoint and reported duplicates. These now have a named fate.
 #[test]
 fn a_job_goes_back_from_an_unreadable_savepoint() {
     let scenario = Arc::new(catalog::load("replicated", &[] as &[&str]).expect("in the catalog"));
     let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 30_245).expect("a run");
     let outcome = setup.run();
-    assert!(outcome.violations().is_empty() && outcome.verdict != Verdict::Holds, "{outcome:#?}");
+    assert!(outcome.violations().is_empty(), "{outcome:#?}");
+    assert!(outcome.fates.count(FateRule::DestroyedCheckpoint) > 0);
 }

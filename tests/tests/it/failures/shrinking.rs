@@ -218,7 +218,7 @@ fn a_stalled_run_names_the_failing_service() {
     let setup = setup(&scenario, 1);
     let outcome = setup.run();
     let Some(Why::Unfinished { what }) = outcome.unjudged().map(|unjudged| &unjudged.why) else {
-        panic!("{:?}", outcome.verdict)
+        panic!("{:?}", outcome.findings)
     };
     assert_eq!(what.crash_loop.map(|failing| failing.role), Some(Role::Receiver));
 }

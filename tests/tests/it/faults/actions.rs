@@ -183,7 +183,7 @@ fn check_action(kind: ActionKind, action: &str) -> Result<(), String> {
     match &outcome.verdict {
         Verdict::Holds if fault.took_effect => Ok(()),
         Verdict::Holds => Err(format!("{kind} = {action} did nothing: {fault:?}")),
-        other => Err(format!("{kind} = {action} on {}: {other:#?}", fault.target)),
+        _ => Err(format!("{kind} = {action} on {}: {:#?}", fault.target, outcome.findings)),
     }
 }
 

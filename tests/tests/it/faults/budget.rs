@@ -9,6 +9,7 @@ use stormglass_format::scenario::{
     EventKind, PlannedEventTrigger, Role, Scenario, Target, TriggerEvent,
 };
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::fates::FateRule;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::fault::DamageKind;
@@ -56,7 +57,7 @@ fn run(scenario: &Arc<Scenario>, faults: &[PlannedFault]) -> RunOutcome {
 }
 
 fn out_of_budget(outcome: &RunOutcome) -> &Unjudged {
-    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.verdict));
+    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.findings));
     assert_eq!(unjudged.cause, Cause::OutOfBudget, "{unjudged:?}");
     unjudged
 }
@@ -100,7 +101,7 @@ fn the_only_copy_of_a_checkpoint_is_proved_to_be_gone() {
     let crash = fault_at(5_110, Role::Worker, 1, PlannedAction::Crash { down: None });
     let outcome = run(&scenario(""), &[wipe.clone(), crash.clone()]);
     let Unjudged { why, proofs, .. } = out_of_budget(&outcome);
-    assert_eq!(*why, Why::AllCheckpointsDestroyed);
+    assert!(matches!(why, Why::Unfinished { .. }), "{why:?}");
     let [LossProof::Checkpoint { copies, .. }] = &proofs[..] else { panic!("{proofs:?}") };
     let [copy] = &copies[..] else { panic!("{copies:?}") };
     assert_eq!((copy.who.0.as_str(), copy.how, copy.fault), ("store", DamageKind::Wiped, Some(1)));
@@ -123,11 +124,12 @@ fn the_receivers_log_is_proved_to_be_gone() {
     };
     let wipe = at_completion(PlannedAction::Wipe {});
     let outcome = run(&scenario(""), &[wipe, at_completion(crash_for(500))]);
-    let Unjudged { why, proofs, .. } = out_of_budget(&outcome);
+    assert_eq!(outcome.verdict.name(), "hazard");
+    let proofs = &outcome.fates.rules[0].proofs;
     let [LossProof::Outputs { log }] = &proofs[..] else { panic!("{proofs:?}") };
     assert_eq!((log.who.0.as_str(), log.fault), ("receiver", Some(1)));
     let missing = outcome.input.records - outcome.published["publish"];
-    assert_eq!(*why, Why::OutputsDestroyed { outputs: missing });
+    assert_eq!(outcome.fates.count(FateRule::DestroyedOutputs), missing);
 }
 
 /// The proof of one loss does not excuse another: a planted bug still breaks its invariant in a run

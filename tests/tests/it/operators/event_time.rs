@@ -180,7 +180,7 @@ fn results_that_follow_from_the_order_of_arrival_are_noticed() {
         let scenario = scenario("page-views", &settings);
         let outcome = setup_with(&scenario, &registry, 1).run();
         match outcome.verdict {
-            Verdict::Broken { violations } => violations[0].finding.name(),
+            Verdict::Broken => outcome.violations()[0].finding.name(),
             other => other.name(),
         }
     };

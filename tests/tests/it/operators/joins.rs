@@ -67,7 +67,7 @@ fn the_time_of_an_absence_depends_on_the_run() {
         let settings = [&*topology, "topology.settings={}", "input.words.count=8000"];
         let outcome = setup_with(&scenario("page-views", &settings), &registry, 1).run();
         match outcome.verdict {
-            Verdict::Broken { violations } => violations[0].finding.name(),
+            Verdict::Broken => outcome.violations()[0].finding.name(),
             other => other.name(),
         }
     };

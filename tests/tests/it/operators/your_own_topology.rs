@@ -80,7 +80,7 @@ fn the_longest_words_survive_a_crash() {
         // Checks that the bolts are plain values, which they must be.
         assert!(clones_are_independent(&setup));
         let outcome = setup.run();
-        assert_eq!(outcome.verdict.name(), "holds", "{:#?}", outcome.verdict);
+        assert_eq!(outcome.verdict.name(), "holds", "{:#?}", outcome.findings);
         assert_eq!(outcome.effective_faults(), 1);
         assert!(outcome.published["publish"] > 0);
     }

@@ -107,7 +107,7 @@ fn a_second_crash_joins_a_recovery_only_while_records_are_late() {
 #[test]
 fn the_checkpoint_of_a_lost_leader_is_aborted() {
     let outcome = prepared(ORPHAN, &[]).recording(|record| record.history = true).run();
-    assert_eq!(outcome.verdict.summary(), "broken (threshold)");
+    assert_eq!(outcome.summary(), "broken (threshold)");
     let counts = &outcome.checkpoints;
     assert_eq!(counts.aborted.get(&AbortReason::LeaderLost), Some(&1));
     assert_eq!(counts.triggered, counts.completed + 1 + counts.open);
@@ -125,7 +125,7 @@ fn state_from_the_memory_of_a_coordinator_crosses_the_network() {
 fn each_identity_breaks_for_its_planted_mistake() {
     let slow_restore = "cluster.restore-bandwidth=100kB/s";
     let stuck_store = "fault=[{ at = '38s', pause = { who = 'store', for = '6s' } }]";
-    let cases: [(_, &str, &[&str]); 7] = [
+    let cases: [(_, &str, &[&str]); 8] = [
         (bugs::FREE_SNAPSHOT, LOADED, &[SHORT, CRASH]),
         (
             bugs::SILENT_ABORT,
@@ -137,10 +137,18 @@ fn each_identity_breaks_for_its_planted_mistake() {
         (bugs::FREE_STATE, LOADED, &[SHORT, CRASH, "recovery=changelog"]),
         (bugs::FREE_RESTORE, LOADED, &[SHORT, CRASH, slow_restore]),
         (bugs::FREE_RESTORE, LOADED, &[SHORT, CRASH, slow_restore, "recovery=changelog"]),
+        (
+            bugs::FREE_RESTORE,
+            LOADED,
+            &[SHORT, CRASH, slow_restore, "state={backend='log',local-recovery=false}"],
+        ),
     ];
     let mut covered = Vec::from_iter(cases.iter().map(|(bug, ..)| bug.declaration.source));
     covered.dedup();
-    assert_eq!((&covered[..], covered.len()), (Identity::NAMES, bugs::ALL.len()));
+    assert_eq!(covered.len(), bugs::ALL.len());
+    // A bug of the engine breaks this sum in `records_that_an_engine_skips_have_no_fate`.
+    covered.push(Identity::RecordsAddUp.name());
+    assert_eq!(covered, Identity::NAMES);
     for (bug, text, settings) in cases {
         let mut setup = prepared(text, settings);
         assert_holds(&setup.clone().run());
@@ -162,4 +170,24 @@ fn a_planned_restart_does_not_cut_a_recovery_short() {
     let outcome = prepared(case, &[]).run();
     assert_eq!(outcome.restarts.len(), 2);
     assert_eq!(Vec::from_iter(outcome.recoveries.iter().map(|recovery| recovery.fault)), [Some(1)]);
+}
+
+#[test]
+fn measurements_continue_after_a_rescale() {
+    let rescale =
+        "operation=[{ at = '70s', upgrade = { parallelism.total = 2, downtime = '9s' } }]";
+    let outcome = prepared(LOADED, &[SHORT, CRASH, rescale]).run();
+    assert_holds(&outcome);
+    assert_eq!((outcome.leaders.elections, outcome.detection.suspicions), (2, 1));
+    let total = outcome.time.components.iter().find(|time| time.component == "total").unwrap();
+    assert_near(total.all[TimeUse::NewWork].as_secs_f64(), 40.0, 1.0);
+    assert_near(total.by_task[0].total().as_secs_f64(), outcome.ended.as_secs_f64(), 0.001);
+    assert_near(total.by_task[1][TimeUse::Down].as_secs_f64(), 9.5, 0.6);
+}
+
+#[test]
+fn the_copies_of_active_replication_replay_nothing() {
+    let settings = [SHORT, "fault=[]", "recovery=active-replication", "cluster.workers=2"];
+    let outcome = prepared(LOADED, &settings).run();
+    assert_eq!((outcome.flow.read, outcome.flow.replayed), (outcome.input.records, 0));
 }

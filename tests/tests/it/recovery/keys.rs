@@ -31,15 +31,16 @@ const EXEMPT: [(&str, &str); 8] = [
 
 type Values = &'static [&'static str];
 
-/// Returns very different values for a key that has a unit, or that counts records or buffers.
+/// Returns very different values for a key that has a unit, or counts records, buffers or files.
 fn values_of(path: &str, schema: &Json) -> Option<Values> {
-    let counts_records = path.starts_with("flow.") || path.starts_with("acking.");
+    let is_count =
+        path.starts_with("flow.") || path.starts_with("acking.") || path == "state.max-files";
     match schema["examples"][0].as_str() {
         Some("2s") => Some(&["1s", "30ms", "500ms", "5s", "1ms", "30s", "400ms..1s", "3s..4s"]),
         Some("64MiB") => Some(&["1MB", "4KiB", "100B"]),
         Some("1Gbit/s") => Some(&["10MB/s", "100kB/s"]),
         Some("200/s") => Some(&["50/s", "1/s"]),
-        None if counts_records && schema["type"] == "integer" => Some(&["1", "100"]),
+        None if is_count && schema["type"] == "integer" => Some(&["1", "100"]),
         _ => None,
     }
 }
@@ -136,7 +137,11 @@ fn each_key_acts_or_its_user_is_told() {
     for (key, values) in keys {
         let mut effects = Vec::new();
         for mechanism in mechanisms() {
-            let effect = try_key(&key, values, &mechanism, &trials);
+            let mut effect = try_key(&key, values, &mechanism, &trials);
+            if effect == Effect::Refused {
+                // The mechanism may have refused another setting of the trial.
+                effect = try_key(&key, values, &mechanism, "");
+            }
             if matches!(effect, Effect::IgnoredInSilence | Effect::ActsDespiteWarning) {
                 problems.push(format!("{key} with {mechanism}: {effect:?}"));
             }

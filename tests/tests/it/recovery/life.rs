@@ -6,9 +6,10 @@ use stormglass::page::Terminal;
 use stormglass::summary::Report;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::assumptions::Assumed;
 use stormglass_tests::runs::{assert_holds, setup};
 use stormglass_verdict::checks::{Skipped, Warning};
-use stormglass_verdict::finding::{Invariant, UserText};
+use stormglass_verdict::finding::Invariant;
 
 /// The job is cancelled while the commits of its last checkpoint cannot reach the service.
 const IN_DOUBT: &str = "name = 'in-doubt'
@@ -69,7 +70,7 @@ fn a_backlog_that_needs_a_longer_checkpoint_timeout_is_named() {
     for recovery in ["recovery=checkpoints", "recovery=micro-batches"] {
         let outcome = run(text, &[recovery]);
         let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
-        assert_eq!(why, Some("backlog-too-large"), "{recovery}: {:?}", outcome.verdict);
+        assert_eq!(why, Some("overloaded"), "{recovery}: {:?}", outcome.findings);
     }
 }
 
@@ -84,7 +85,7 @@ fn a_trial_waits_for_a_checkpoint_that_moves_state() {
         store = { replication = 2, packet = '1KiB' }";
     let outcome = run(text, &[]);
     let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
-    assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
+    assert_eq!(why, Some("overloaded"), "{:?}", outcome.findings);
     assert_holds(&run(text, &["checkpoint.timeout=1000s"]));
 }
 
@@ -105,7 +106,7 @@ fn each_deployment_has_its_own_trial_of_overload() {
     for settings in [&[][..], &["store.objects.requests=8/s", "state.bytes-per-key=100B"]] {
         let outcome = run(text, settings);
         let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
-        assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
+        assert_eq!(why, Some("overloaded"), "{:?}", outcome.findings);
     }
 }
 
@@ -280,11 +281,11 @@ const RENAMED_SPOUT: &str = "name = 'renamed'
 #[test]
 fn a_renamed_spout_repeats_its_topic_and_the_first_line_keeps_its_caveats() {
     let mut outcome = run(RENAMED_SPOUT, &[]);
-    let condition = UserText("your cluster enables checkpoints".into());
-    outcome.warnings.push(Warning::SettingAssumed { condition });
+    let condition = "your cluster enables checkpoints".into();
+    outcome.assumptions.push(Assumed::Setting { condition });
     let line = first_line(RENAMED_SPOUT, &outcome);
     assert!(line.starts_with("the upgrade repeats outputs, which is allowed"), "{line}");
-    assert!(line.contains("only if your cluster") && line.ends_with("warnings"), "{line}");
+    assert!(line.contains("only if your cluster") && line.contains("warning"), "{line}");
 }
 
 #[test]

@@ -272,15 +272,14 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
             broken.push(format!("{expected:?}, but run, compare and sweep print {printed:?}"));
         }
     } else {
-        let [with, without] =
-            [&outcome, &baseline_outcome].map(|outcome| outcome.verdict.summary());
+        let [with, without] = [&outcome, &baseline_outcome].map(|outcome| outcome.summary());
         println!(
             "job {number}, seed {}: {with}; without faults: {without}; {settings:?}",
             job.seed
         );
         let runs = [("with", &outcome), ("without", &baseline_outcome)];
         for (faults, run) in runs.iter().filter(|(_, run)| !run.violations().is_empty()) {
-            broken.push(format!("{} {faults} the fault", run.verdict.summary()));
+            broken.push(format!("{} {faults} the fault", run.summary()));
         }
     }
     let scenario = format!("seed {}, --set {settings:?}\n{}", job.seed, job.text());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Verdict, Why};
+use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_verdict::finding::Witness;
@@ -42,13 +42,13 @@ fn delays(outcome: &RunOutcome) -> Vec<Option<Span>> {
 
 /// Returns the number of failures after which the job failed permanently, and the last failure.
 fn terminal_failure(outcome: &RunOutcome) -> (u64, Observation) {
-    match &outcome.verdict {
-        Verdict::CouldNotJudge(Unjudged {
+    match outcome.unjudged() {
+        Some(Unjudged {
             cause: Cause::JobFailed,
             why: Why::JobFailed { failures, last: Witness { observation, .. }, .. },
             ..
         }) => (*failures, *observation),
-        verdict => panic!("{verdict:#?}"),
+        _ => panic!("seed {}: {:?}", outcome.seed, outcome.findings),
     }
 }
 

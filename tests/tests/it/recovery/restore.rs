@@ -83,3 +83,38 @@ fn rescales_deal_out_the_whole_state() {
         }
     }
 }
+
+/// The changes of 10 s go to the broker, and from there to each standby.
+#[test]
+fn a_changelog_moves_the_declared_changes() {
+    let changes = "topology.vertices.total.changes=1MB/s";
+    for (shape, megabytes) in [(UNKEYED, 10.0), ("changelog.standby-replicas=1", 20.0)] {
+        let outcome = run(CRASH, &["recovery=changelog", "fault=[]", changes, shape]);
+        let moved = outcome.resources.network_bytes as f64 / 1e6;
+        assert!((moved / megabytes - 1.0).abs() < 0.1, "{moved} MB with {shape}");
+    }
+}
+
+#[test]
+fn only_local_recovery_opens_the_copy_of_a_changelog() {
+    let settings = ["recovery=changelog", "state.backend=log", "state.local-recovery=false"];
+    assert_takes(run(CRASH, &settings).restarts[0].restore, 4.0, &settings);
+    assert!(run(CRASH, &settings[..2]).restarts[0].restore < Span::secs(1));
+}
+
+#[test]
+fn remote_rows_are_not_loaded_before_the_start() {
+    assert!(run(CRASH, &["state.backend=remote"]).restarts[0].restore < Span::millis(100));
+}
+
+#[test]
+fn a_large_commit_delays_no_heartbeat() {
+    let settings = [
+        "recovery=changelog",
+        "fault=[]",
+        "network.bandwidth=1MB/s",
+        "topology.vertices.total.changes=1MB/s",
+        "changelog={commit-interval='10s',standby-replicas=1}",
+    ];
+    assert!(run(CRASH, &settings).restarts.is_empty());
+}

@@ -10,6 +10,7 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
+use stormglass_runner::verdict::Verdict;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
@@ -18,6 +19,7 @@ use stormglass_studies::planted_bugs;
 use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
+use stormglass_verdict::finding::Finding;
 
 #[derive(Clone, Debug)]
 struct Words;
@@ -142,7 +144,7 @@ fn a_start_repeats_as_many_outputs_as_it_names() {
 #[test]
 fn repeats_are_judged_for_each_sink() {
     let lowered = ["guarantee=at-least-once", "checkpoint.mode=exactly-once"];
-    assert!(setup(RUST, "from = 'nothing'", &lowered, 1).run().verdict.is_hazard());
+    assert!(setup(RUST, "from = 'nothing'", &lowered, 1).run().verdict == Verdict::Hazard);
     // The only row comes and goes at 5 s.
     let once = "name = 'q', sql = 'CREATE TABLE words (word STRING)', \
         query = 'SELECT word FROM words GROUP BY word HAVING COUNT(*) = 50'";
@@ -188,7 +190,10 @@ fn an_allowed_loss_or_repeat_excuses_no_other() {
             setup.bugs = vec![planted_bugs::find_engine_bug(bug).unwrap()];
             let outcome = setup.run();
             assert!(outcome.upgrades[0].has_started, "{upgrade}, {bug}");
-            assert!(!outcome.violations().is_empty() && !outcome.verdict.is_hazard(), "{bug}");
+            assert!(
+                !outcome.violations().is_empty() && outcome.verdict != Verdict::Hazard,
+                "{bug}"
+            );
         }
     }
 }
@@ -216,7 +221,7 @@ fn tuples_in_flight_are_restored_from_a_checkpoint_and_lost_from_its_offsets() {
     assert_eq!(last_count(&run("from = 'checkpoint'")), 400);
     assert!(effects(&run("from = 'offsets'")).contains("tuples in flight lost"));
     let rescaled = run("parallelism.count = 3");
-    assert!(matches!(rescaled.unjudged().unwrap().why, Why::NoCheckpoint { .. }));
+    assert!(matches!(rescaled.unjudged().unwrap().why, Why::NotSimulated { .. }));
 }
 
 #[test]
@@ -225,7 +230,7 @@ fn a_start_in_between_aborts_the_transactions_of_a_savepoint() {
         { at = '11s', upgrade = { stop = 'cancel', from = 'nothing' } }, \
         { at = '14s', upgrade = { stop = 'cancel', from = 'savepoint' } }]";
     let outcome = setup(RUST, "", &[life, "checkpoint.interval=15s"], 1).run();
-    assert!(outcome.verdict.is_hazard());
+    assert!(outcome.verdict == Verdict::Hazard);
     let lost = format!("{} of them", 400 - outcome.published["publish"]);
     assert!(outcome.upgrades[0].states.last().unwrap().reason.starts_with(&lost));
 }
@@ -233,13 +238,13 @@ fn a_start_in_between_aborts_the_transactions_of_a_savepoint() {
 #[test]
 fn rewound_rows_are_wrong_only_if_no_job_catches_up() {
     let words = "name = 'word-count'";
-    assert!(setup(words, "from = 'nothing'", &[], 1).run().verdict.is_hazard());
+    assert!(setup(words, "from = 'nothing'", &[], 1).run().verdict == Verdict::Hazard);
     assert_holds(&setup(words, "from = 'nothing'", &[IDEMPOTENT], 1).run());
     let back_and_forth = "operation=[{ at = '20s', upgrade.from = 'nothing' }, \
         { at = '22s', upgrade = { stop = 'cancel', from = 'savepoint' } }]";
     let outcome =
         setup(words, "", &[IDEMPOTENT, back_and_forth, "topology.cpu.count=30ms"], 1).run();
-    assert!(outcome.verdict.is_hazard() && effects(&outcome).ends_with("outputs lost"));
+    assert!(outcome.verdict == Verdict::Hazard && effects(&outcome).ends_with("outputs lost"));
 }
 
 #[test]
@@ -285,11 +290,11 @@ fn a_refusal_has_its_phase_component_and_reason() {
         (SQL, by_length, "task start", "group", "another key"),
     ] {
         let outcome = setup(old, upgrade, &[], 1).run();
-        let Why::UpgradeRefused { effect, component, reason } = &outcome.unjudged().unwrap().why
+        let Finding::UpgradeRefused { effect, owner, reason } = &outcome.violations()[0].finding
         else {
-            panic!("{upgrade}: {:?}", outcome.verdict)
+            panic!("{upgrade}: {:?}", outcome.findings)
         };
-        assert!(effect.0.ends_with(phase) && component.0 == name && reason.0.contains(why));
+        assert!(effect.0.ends_with(phase) && owner.0 == name && reason.0.contains(why));
     }
 }
 
@@ -352,7 +357,10 @@ fn wrong_state_is_a_hazard() {
     let lost = "name = 'state', ignore-unclaimed-state = true";
     for (old, upgrade, effect) in [(SQL, other, "mixed"), (RUST, lost, "lost")] {
         let outcome = setup(old, upgrade, &[], 1).run();
-        assert!(outcome.verdict.is_hazard() && effects(&outcome).contains(effect), "{upgrade}");
+        assert!(
+            outcome.verdict == Verdict::Hazard && effects(&outcome).contains(effect),
+            "{upgrade}"
+        );
     }
 }
 

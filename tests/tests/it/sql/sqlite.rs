@@ -149,14 +149,14 @@ impl Case {
             };
             return Err(format!(
                 "the tables differ (verdict: {})\n  published {:?}\n  SQLite    {:?}",
-                verdict.summary(),
+                verdict.label(),
                 difference(&published, &expected),
                 difference(&expected, &published),
             ));
         }
         match verdict {
-            Verdict::Holds | Verdict::CouldNotJudge(_) => Ok((verdict, !expected.is_empty())),
-            _ => Err(format!("the table is right, but the verdict is {}", verdict.summary())),
+            Verdict::Holds | Verdict::CouldNotJudge => Ok((verdict, !expected.is_empty())),
+            _ => Err(format!("the table is right, but the verdict is {}", verdict.label())),
         }
     }
 
@@ -182,7 +182,7 @@ fn random_queries_give_the_tables_of_sqlite() {
                 with_rows += u64::from(has_rows);
                 if verdict != Verdict::Holds {
                     not_judged += 1;
-                    println!("# seed {seed}: equal, and {}", verdict.summary());
+                    println!("# seed {seed}: equal, and {}", verdict.label());
                 }
             }
             Err(why) => {

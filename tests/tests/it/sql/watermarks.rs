@@ -19,6 +19,7 @@ fn run(statements: &str, seconds: &[u32], settings: &[&str]) -> RunOutcome {
         topics.a = {{ rate = "2/s", csv.file = "a.csv" }}
         checkpoint.interval = "1s"
         topology.script = "job"
+        allow-hazards = ["late-rows"]
         scripts.job = """
         CREATE TABLE a (t TIMESTAMP(3), WATERMARK FOR t AS t - INTERVAL '1' SECOND)
           WITH ('connector' = 'kafka', 'format' = 'csv');
@@ -71,6 +72,6 @@ fn a_source_that_assigns_windows_refuses_a_row_without_a_time() {
     let load = |_: &str| Ok(InputFile::from_text("id,ts\na,2026-01-01 00:00:01\nb,\n".to_string()));
     let setup = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap();
     assert!(setup.topology.find("rows").is_none());
-    let verdict = format!("{:?}", setup.run().verdict);
+    let verdict = format!("{:?}", setup.run().findings);
     assert!(verdict.contains("no event time: `ts` is null"), "{verdict}");
 }

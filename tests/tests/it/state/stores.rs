@@ -10,6 +10,7 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
+use stormglass_scenarios::outcome::fates::FateRule;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
@@ -131,13 +132,13 @@ fn probe(outcome: &RunOutcome, name: &str) -> u64 {
 }
 
 fn out_of_budget_reason(outcome: &RunOutcome) -> &Why {
-    match &outcome.verdict {
-        Verdict::CouldNotJudge(unjudged) => {
+    match outcome.unjudged() {
+        Some(unjudged) => {
             assert_eq!(unjudged.cause, Cause::OutOfBudget);
             assert!(!unjudged.proofs.is_empty(), "{unjudged:?}");
             &unjudged.why
         }
-        other => panic!("seed {}: {other:?}", outcome.seed),
+        _ => panic!("seed {}: {:?}", outcome.seed, outcome.findings),
     }
 }
 
@@ -176,8 +177,8 @@ fn the_checkpoint_before_a_rotten_one_is_used() {
         if outcome.verdict == Verdict::Holds {
             continue;
         }
-        let fell_back = matches!(out_of_budget_reason(&outcome), Why::CheckpointDestroyed { .. });
-        assert!(fell_back, "{:?}", out_of_budget_reason(&outcome));
+        assert_eq!(outcome.verdict.name(), "hazard");
+        assert!(outcome.fates.count(FateRule::DestroyedCheckpoint) > 0, "seed {seed}");
         fallbacks += 1;
     }
     assert!(fallbacks >= 3, "{fallbacks} of 20 seeds restored the rotten checkpoint");
@@ -197,7 +198,7 @@ fn lost_state_is_reported() {
         if outcome.verdict == Verdict::Holds {
             continue;
         }
-        assert_eq!(*out_of_budget_reason(&outcome), Why::AllCheckpointsDestroyed);
+        assert!(matches!(out_of_budget_reason(&outcome), Why::Unfinished { .. }));
         lost += 1;
     }
     assert!(lost >= 3, "{lost} of 20 seeds lost their state");

@@ -11,10 +11,14 @@ mod sql;
 use stormglass::cli::{self, ExitStatus};
 use stormglass_flink_rules::unsimulated::rules::{SETTINGS, TABLE_OPTIONS};
 use stormglass_flink_rules::{DefectKind, HazardKind};
+use stormglass_format::allowance::FateRule;
 use stormglass_format::scenario::{Actor, EventKind, Metric, Phase, Role};
 use stormglass_format::schema::scenario_schema;
+use stormglass_scenarios::outcome::{Verdict, Why};
 use stormglass_tests::sources::{root, tree};
 use stormglass_topologies::Registry;
+use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::finding::Invariant;
 
 use self::markdown::{code, escaped, table};
 use crate::stored;
@@ -65,7 +69,13 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
     Ok(match name {
         "commands" => commands::page(&cli::definition("stormglass")),
         "exit-codes" => exit_codes(),
+        "verdicts" => glossary("verdict", Verdict::NAMES, Verdict::DOCS)?,
+        "invariants" => glossary("invariant", Invariant::NAMES, Invariant::DOCS)?,
+        "doubts" => reasons("Why", Why::NAMES)?,
+        "checks" => glossary("check", CheckKind::NAMES, CheckKind::DOCS)?,
+        "skipped-checks" => reasons("Skipped", Skipped::NAMES)?,
         "hazards" => glossary("hazard", HazardKind::NAMES, HazardKind::DOCS)?,
+        "fates" => glossary("rule", FateRule::NAMES, FateRule::DOCS)?,
         "metrics" => glossary("metric", Metric::NAMES, Metric::DOCS)?,
         "roles" => glossary("role", Role::NAMES, Role::DOCS)?,
         "actors" => glossary("target", Actor::NAMES, Actor::DOCS)?,
@@ -95,6 +105,25 @@ fn glossary(noun: &str, names: &[&str], docs: &[&str]) -> Result<String, String>
         Some((name, _)) => Err(format!("the {noun} `{name}` needs a documentation comment")),
         None => Ok(table([noun, "meaning"], entries.map(|(name, doc)| [code(name), escaped(doc)]))),
     }
+}
+
+/// Lists the variants of a `named!` enum with their comments, which only its source has.
+fn reasons(name: &str, names: &[&str]) -> Result<String, String> {
+    let (sources, start) = (tree(), format!("\n    {name}:\n"));
+    let found = sources.iter().find_map(|source| source.text.split_once(&start));
+    let (_, rest) = found.ok_or_else(|| format!("no source declares `{name}`"))?;
+    let (mut docs, mut comment) = (Vec::new(), Vec::new());
+    for line in rest.lines().take_while(|line| *line != "}") {
+        match line.trim().strip_prefix("/// ") {
+            Some(text) => comment.push(text),
+            None if comment.is_empty() => {}
+            None => docs.push(std::mem::take(&mut comment).join(" ")),
+        }
+    }
+    if docs.len() != names.len() {
+        return Err(format!("each variant of `{name}` needs a documentation comment"));
+    }
+    glossary("reason", names, &Vec::from_iter(docs.iter().map(String::as_str)))
 }
 
 fn flink_defects() -> String {

@@ -74,7 +74,7 @@ fn results_of_any_order_hold() {
 #[test]
 fn results_that_depend_on_the_order_are_found() {
     let outcome = run(|| commutative_topology(FirstThree), "transactional");
-    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject.to_string(), "publish");
     let Finding::OutputsDependOnOrder { outputs, example, .. } = &violation.finding else {
         panic!("{violation:#?}")
@@ -105,7 +105,7 @@ fn a_clock_excuses_only_the_sinks_behind_it() {
         builder
     };
     let outcome = run(topology, "transactional");
-    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject.to_string(), "publish");
 }
 
@@ -153,7 +153,7 @@ fn a_failure_excuses_only_the_sinks_behind_it() {
         builder
     };
     let outcome = run(topology, "transactional");
-    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject.to_string(), "publish");
     let skipped = outcome.skipped(CheckKind::AnyOrder);
     assert!(matches!(skipped, Some(Skipped::FailsInOtherOrder { .. })), "{skipped:?}");
@@ -170,6 +170,38 @@ fn a_long_input_with_timers_is_judged_in_slices() {
         builder
     };
     let outcome = run_records(topology, "transactional", 40_000);
-    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
+    assert_eq!(violation.subject.to_string(), "wrong");
+}
+
+/// Passes each tuple on at once, and depends on watermarks.
+#[derive(Clone, Debug)]
+struct Timed;
+
+impl Bolt for Timed {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["word", "partition"]).timers();
+    }
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        cx.emit(tuple.values);
+        Ok(())
+    }
+}
+
+#[test]
+fn the_outputs_of_an_endless_input_are_among_those_of_any_order() {
+    let topology = || {
+        let mut builder = visits::topology(&PageViews::default());
+        builder.bolt("first", FirstThree, 2).fields("visits", &["page"]);
+        builder.bolt("timed", Timed, 1).fields("first", &["word"]);
+        builder.sink("wrong", 1).shuffle("timed");
+        builder
+    };
+    let text = "name = 'endless'
+        topology.name = 'endless'
+        input = { rate = '1k/s', endless = true, words.count = 1000 }";
+    let scenario = Arc::new(Scenario::parse(text, "endless.toml").unwrap());
+    let outcome = setup_with(&scenario, &Registry::default().with("endless", topology), 3).run();
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject.to_string(), "wrong");
 }

@@ -32,7 +32,7 @@ fn a_failed_assertion_names_process_instant_and_invariant() {
     let setup = rebalance_to_zero(1);
     let layout = ClusterLayout::new(&setup.scenario);
     let outcome = setup.run();
-    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     // The shrinker keeps a smaller run if invariant, subject and message are the same.
     assert_eq!(violation.invariant(), Invariant::NoPanic);
     assert_eq!(violation.subject, Subject::COORDINATOR);
@@ -78,7 +78,7 @@ fn an_assertion_of_user_code_is_not_blamed_on_the_engine() {
     calm.topology.parallelism.clear();
     let registry = Registry::default().with("unprepared", unprepared);
     let outcome = setup_with(&calm.into(), &registry, 1).run();
-    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject, Subject::Component(Name("unprepared".to_string())));
     let Finding::Panicked { message, executing: None, .. } = &violation.finding else {
         panic!("{violation:?}")

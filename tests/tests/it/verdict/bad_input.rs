@@ -142,7 +142,7 @@ fn faults_without_a_trigger_or_target_are_reported() {
         Target::WorkerOf("count".to_string()),
     ));
     let outcome = setup(&never_fires.into(), 1).run();
-    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.verdict));
+    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.findings));
     assert_eq!((unjudged.cause, &unjudged.why), (Cause::Vacuous, &Why::NeverDisturbed));
     assert_eq!(outcome.faults[0].at, None);
     assert!(outcome.is_vacuous());
@@ -185,7 +185,7 @@ fn a_bolt_that_emits_on_a_stream_it_has_not_declared_is_named() {
     calm.topology.parallelism.clear();
     let registry = Registry::default().with("careless", undeclared_stream_topology);
     let outcome = setup_with(&calm.into(), &registry, 1).run();
-    let [violation, ..] = outcome.violations() else { panic!("{:?}", outcome.verdict) };
+    let [violation, ..] = outcome.violations() else { panic!("{:?}", outcome.findings) };
     assert_eq!(violation.subject, Subject::Component(Name("careless".to_string())));
     let Finding::Panicked { message, .. } = &violation.finding else { panic!("{violation:?}") };
     assert!(message.0.contains("`no-such-stream`"), "{message}");

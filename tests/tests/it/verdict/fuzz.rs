@@ -157,6 +157,8 @@ fn first_violation(outcome: Option<RunOutcome>) -> Option<String> {
     // A receiver may expire transactions, but only after an outage longer than its timeout.
     let expired = |finding: &Finding| match finding {
         Finding::OutputsExpired { outage, timeout, .. } => *outage + Span::millis(1) > *timeout,
+        // Drawn faults can exceed the budget, and provably destroy data.
+        Finding::FateRefused { .. } => true,
         _ => false,
     };
     let mut violations = outcome.violations().iter();

@@ -78,7 +78,7 @@ fn run(bolt: Runaway, settings: &str) -> RunOutcome {
 
 #[track_caller]
 fn unjudged_reason(outcome: &RunOutcome) -> &Why {
-    &outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.verdict)).why
+    &outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.findings)).why
 }
 
 #[test]

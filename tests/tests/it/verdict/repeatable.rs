@@ -63,7 +63,7 @@ fn state_in_a_field_is_found_by_one_crash() {
     let in_field = || counting(Counter::Field(0));
     assert_holds(&run(in_field, ""));
     let outcome = run(in_field, CRASH);
-    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject.to_string(), "counter");
     assert!(matches!(violation.finding, Finding::StateInField { .. }), "{violation:#?}");
 }
@@ -71,7 +71,7 @@ fn state_in_a_field_is_found_by_one_crash() {
 #[test]
 fn results_that_nobody_can_repeat_are_found_without_a_crash() {
     let outcome = run(|| counting(Counter::Shared(Arc::default())), "");
-    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject.to_string(), "counter");
     assert!(matches!(violation.finding, Finding::NotRepeatable { .. }), "{violation:#?}");
 }

@@ -105,7 +105,7 @@ fn overload_is_not_judged() {
         "topology.cpu.count = \"50ms\"
          input = { rate = \"100/s\", words = { count = 10_000 } }",
     );
-    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.verdict));
+    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.findings));
     assert!(matches!(unjudged.why, Why::Overloaded { .. }), "{unjudged:#?}");
 }
 
@@ -121,7 +121,7 @@ fn overload_is_named_after_restarts() {
          input = { rate = \"5/s\", words = { count = 8_000, vocabulary = 5 } }",
     );
     let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::Overloaded { .. })), "{:#?}", outcome.verdict);
+    assert!(matches!(why, Some(Why::Overloaded { .. })), "{:#?}", outcome.findings);
 }
 
 #[test]
@@ -132,7 +132,12 @@ fn state_that_coordinators_do_not_take_is_no_bug() {
          state = { backend = \"memory\", bytes-per-key = \"100kB\" }",
     );
     let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::StateTooLarge { .. })), "{:#?}", outcome.verdict);
+    assert!(
+        matches!(why, Some(Why::Overloaded { what })
+            if what.remedy[0].starts_with("state.backend=file")),
+        "{:#?}",
+        outcome.findings
+    );
 }
 
 /// Each packet waits for its acknowledgement, so the state uploads slowly although no device is
@@ -146,7 +151,12 @@ fn a_timeout_that_is_too_short_for_the_state_is_named() {
          network.latency = \"30ms..60ms\"",
     );
     let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::TimeoutsTooShort { .. })), "{:#?}", outcome.verdict);
+    assert!(
+        matches!(why, Some(Why::Overloaded { what })
+            if what.remedy[0].starts_with("checkpoint.timeout=")),
+        "{:#?}",
+        outcome.findings
+    );
 }
 
 /// With a longer timeout the job is idle until the tuples that the rebalance has dropped time out.
@@ -161,7 +171,12 @@ fn a_message_timeout_that_is_too_short_is_named_after_a_rebalance() {
         operation = [{ at = '90%', rebalance.workers = 3 }]";
     let outcome = run(0, &format!("{job}\nacking.message-timeout = '1s'"));
     let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::TimeoutsTooShort { .. })), "{:#?}", outcome.verdict);
+    assert!(
+        matches!(why, Some(Why::Overloaded { what })
+            if what.remedy[0].starts_with("acking.message-timeout=")),
+        "{:#?}",
+        outcome.findings
+    );
     assert_holds(&run(0, &format!("{job}\nacking.message-timeout = '1min'")));
 }
 
@@ -181,7 +196,7 @@ fn outputs_in_an_open_file_of_an_overloaded_job_are_not_lost() {
          cluster.workers = 2",
     );
     let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::Overloaded { .. })), "{:#?}", outcome.verdict);
+    assert!(matches!(why, Some(Why::Overloaded { .. })), "{:#?}", outcome.findings);
 }
 
 /// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.
@@ -258,11 +273,11 @@ fn a_store_that_is_always_busy_is_overload() {
 
 fn overloaded_device(outcome: &RunOutcome) -> Device {
     match outcome.unjudged().map(|unjudged| &unjudged.why) {
-        Some(
-            Why::Overloaded { bottleneck: Some(Bottleneck::Device(_, device)), .. }
-            | Why::TimeoutsTooShort { bottleneck: Bottleneck::Device(_, device) },
-        ) => *device,
-        _ => panic!("{:#?}", outcome.verdict),
+        Some(Why::Overloaded { what }) => match what.bottleneck {
+            Some(Bottleneck::Device(_, device)) => device,
+            _ => panic!("{what:?}"),
+        },
+        _ => panic!("{:#?}", outcome.findings),
     }
 }
 
@@ -294,7 +309,7 @@ fn a_slow_store_excuses_no_bug() {
     setup.bugs = vec![planted_bugs::find_engine_bug("notify-precondition").expect("it is planted")];
     let outcome = setup.run();
     let broken = outcome.violations().iter().map(Violation::invariant);
-    assert_eq!(broken.collect::<Vec<_>>(), [Invariant::Progress], "{:#?}", outcome.verdict);
+    assert_eq!(broken.collect::<Vec<_>>(), [Invariant::Progress], "{:#?}", outcome.findings);
 }
 
 /// The pauses between crashes grow exponentially and must not overflow simulated time.
@@ -339,7 +354,7 @@ fn a_sync_that_forgets_the_only_copy_is_excused() {
              at = \"50%\"
              forgetful-syncs = { who = \"receiver\" }",
         );
-        assert_ne!(outcome.verdict.name(), "broken", "seed {seed}: {:#?}", outcome.verdict);
+        assert_ne!(outcome.verdict.name(), "broken", "seed {seed}: {:#?}", outcome.findings);
     }
 }
 

@@ -216,10 +216,6 @@ impl ReplicaManager {
         true
     }
 
-    pub(super) fn awaits_controller(&self) -> bool {
-        self.request.is_busy()
-    }
-
     /// Whether the controller owes no answer, and each follower has all that this broker leads.
     pub(super) fn is_idle(&self, logs: &BrokerLogs) -> bool {
         let is_replicated = |(at, replica): (usize, &PartitionReplica)| match &replica.role {

@@ -21,7 +21,7 @@ use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
 use stormglass_cluster::message::service::{ClientId, Envelope};
-use stormglass_cluster::message::topics::ChangelogRequest;
+use stormglass_cluster::message::topics::{ChangePacket, ChangelogRequest};
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{CloseReason, ConnId, Lane, TimerId};
 use stormglass_sim::time::{Instant, Span};
@@ -146,6 +146,8 @@ impl RequestLog {
                 self.append(StateChange::Offsets(spout, positions), None, logs, cx);
             }
             return replies.write(conn, Message::service(client, reply), cx);
+        } else if request.body::<ChangePacket>().is_some() {
+            return;
         } else {
             match request.body().expect("clients of Kafka send nothing else") {
                 ChangelogRequest::Commit(transaction) => StateChange::Task(Arc::clone(transaction)),

@@ -119,7 +119,7 @@ impl RecordSet for TaskTransaction {
         TopicRecord::new(0, None, Some(self.changes.encode().bytes()))
     }
     fn size(&self, _: Range<u64>) -> u64 {
-        self.changes.changed_size()
+        self.changed_bytes
     }
 }
 
@@ -298,6 +298,11 @@ impl ChangelogTopics {
                         cx.sleep(Lane(0), Span::secs(1).scale(read.chunk_size, rate));
                     }
                     let Subscriber { conn, client, .. } = topics.subscribers[subscriber];
+                    let packet_size = cluster.store.packet.0;
+                    for packet in read.missed.iter().flat_map(|missed| missed.packets(packet_size))
+                    {
+                        replies.write(conn, Message::service(client, packet), cx);
+                    }
                     replies.write(conn, Message::service(client, read), cx);
                     if !has_more_chunks {
                         break;

@@ -15,7 +15,8 @@ public record JobSink(
         String table) {
     /** The protocol's JobSinkKind. */
     public enum Kind {
-        CAPTURED, KAFKA_EXACTLY_ONCE, KAFKA_AT_LEAST_ONCE, KAFKA_NO_GUARANTEE, WRITING, COMMITTING
+        CAPTURED, PRINTING, KAFKA_EXACTLY_ONCE, KAFKA_AT_LEAST_ONCE, KAFKA_NO_GUARANTEE,
+        WRITING, COMMITTING
     }
 
     /** The protocol's KafkaSinkTransactions. */

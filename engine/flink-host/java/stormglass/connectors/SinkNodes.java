@@ -19,8 +19,10 @@ import stormglass.sandbox.Reflection;
 record SinkNodes(StreamGraph graph, StreamNode writer) {
     private static final List<String> WRITERS = List.of(
             "SinkWriterOperatorFactory", "StreamSink", "SinkOperator", "AbstractStreamingWriter");
-    private static final List<String> CAPTURED = List.of("PrintSink", "PrintSinkFunction",
-            "RowDataPrintFunction", "DiscardingSink", "CollectSinkFunction", "CollectSink");
+    private static final List<String> PRINTING =
+            List.of("PrintSink", "PrintSinkFunction", "RowDataPrintFunction");
+    private static final List<String> CAPTURED =
+            List.of("DiscardingSink", "CollectSinkFunction", "CollectSink");
     private static final List<String> COMMITTING = List.of(
             "TwoPhaseCommitSinkFunction", "StreamingFileSink", "AbstractStreamingWriter");
 
@@ -52,6 +54,9 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
         }
         JobSink.Kind kind = JobSink.Kind.CAPTURED;
         if (spec.replaced().contains(name) || isAny(sink, CAPTURED)) {
+            capture(new Drain());
+        } else if (isAny(sink, PRINTING)) {
+            kind = JobSink.Kind.PRINTING;
             capture(new Drain());
         } else if (Reflection.isFlinks(sink, "KafkaSink")) {
             kind = kafkaKind(Reflection.read(sink, "deliveryGuarantee"));

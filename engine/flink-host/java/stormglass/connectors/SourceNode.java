@@ -8,6 +8,7 @@ import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.functions.Function;
 import org.apache.flink.api.common.io.InputFormat;
 import org.apache.flink.api.common.typeutils.TypeSerializer;
+import org.apache.flink.api.connector.source.Boundedness;
 import org.apache.flink.api.connector.source.Source;
 import org.apache.flink.api.connector.source.SourceSplit;
 import org.apache.flink.core.io.InputSplit;
@@ -29,6 +30,8 @@ final class SourceNode {
     private final List<String> notes;
     private final Object source;
     private boolean hasMovingStart;
+    private boolean isEndless;
+    private boolean isStandIn;
 
     SourceNode(StreamGraph graph, StreamNode node, String name, List<String> notes)
             throws Exception {
@@ -45,13 +48,16 @@ final class SourceNode {
         if (source instanceof StandIn.Reading own) {
             return readTopics(List.of(own.table), own.decoder);
         }
+        isEndless = source instanceof Source<?, ?, ?> known
+                && known.getBoundedness() == Boundedness.CONTINUOUS_UNBOUNDED;
         if (Reflection.isFlinks(source, "KafkaSource")) {
             return kafka();
         }
         if (Reflection.isFlinks(source, "FlinkKafkaConsumerBase")) {
             return legacyKafka();
         }
-        return spec.replaced().contains(name)
+        isStandIn = spec.replaced().contains(name);
+        return isStandIn
                 ? readTopics(List.of(name), Decoder.Lines.replacing(source, type()))
                 : readOnce(spec.maxRecords());
     }
@@ -80,12 +86,14 @@ final class SourceNode {
         Object stop = Reflection.read(source, "stoppingOffsetsInitializer");
         if (!Reflection.isFlinks(stop, "NoStoppingOffsetsInitializer")) {
             note("reads to the last record, whatever its stopping offsets are");
+            isEndless = false;
         }
         return readTopics(topics(Reflection.read(source, "subscriber")),
                 new KafkaDecoder(Reflection.read(source, "deserializationSchema")));
     }
 
     private JobSource legacyKafka() throws Exception {
+        isEndless = true;
         String mode = Reflection.<Enum<?>>read(source, "startupMode").name();
         // Without checkpoints, this consumer commits automatically by default.
         hasMovingStart = mode.equals("LATEST") || mode.equals("GROUP_OFFSETS");
@@ -121,8 +129,8 @@ final class SourceNode {
     private JobSource readTopics(List<String> topics, Decoder decoder) throws Exception {
         Nodes.setOperator(node, new SourceFeed(decoder, strategy()));
         boolean isTruncated = false;
-        return new JobSource(
-                name, topics.stream().distinct().toList(), List.of(), isTruncated, hasMovingStart);
+        return new JobSource(name, topics.stream().distinct().toList(), List.of(), isTruncated,
+                hasMovingStart, isEndless, isStandIn);
     }
 
     private JobSource readOnce(long maxRecords) throws Exception {
@@ -133,12 +141,12 @@ final class SourceNode {
         if (end == Recording.End.SILENT) {
             note("fell silent after " + recording.entries.size() + " records, and ends there");
         }
-        if (source.getClass().getClassLoader() != Source.class.getClassLoader()) {
-            note("was read once, as a single subtask: its own checkpoints are not tested");
-        }
+        isStandIn = source.getClass().getClassLoader() != Source.class.getClassLoader();
+        boolean isTruncated = end == Recording.End.FULL;
+        isEndless = isTruncated && (isEndless || isStandIn && source instanceof Function);
         Nodes.setOperator(node, new SourceFeed(new Tape(recording.entries, type()), strategy()));
-        return new JobSource(
-                name, List.of(), recording.texts, end == Recording.End.FULL, hasMovingStart);
+        return new JobSource(name, List.of(), recording.texts, isTruncated, hasMovingStart,
+                isEndless, isStandIn);
     }
 
     private void read(Object copy, Recording recording) throws Exception {

@@ -51,23 +51,29 @@ final class Outlet {
     }
 
     void end() {
-        send(END_OF_DATA, "end of data", receivers);
+        send(END_OF_DATA, "end of data", Long.MAX_VALUE, receivers);
     }
 
     private Void send(ByteBuffer withLength, int... subtasks) {
         byte[] bytes = new byte[withLength.remaining() - Integer.BYTES];
         withLength.get(withLength.position() + Integer.BYTES, bytes);
         StreamElement element = current.getInstance();
+        Long watermark = null;
         if (element.isRecord()) {
             tap.accept(element.asRecord().getValue());
+        } else if (element.isWatermark()) {
+            watermark = element.asWatermark().getTimestamp();
+        } else if (element.isWatermarkStatus() && element.asWatermarkStatus().isIdle()) {
+            watermark = Long.MAX_VALUE;
         }
-        return send(bytes, describe(element), subtasks);
+        return send(bytes, describe(element), watermark, subtasks);
     }
 
-    private Void send(byte[] bytes, String text, int... subtasks) {
+    private Void send(byte[] bytes, String text, Long watermark, int... subtasks) {
         for (int subtask : subtasks) {
             effects.add("sent").put("chain", edge.to()).put("gate", edge.gate())
-                    .put("subtask", subtask).put("bytes", bytes).put("text", text);
+                    .put("subtask", subtask).put("bytes", bytes).put("text", text)
+                    .put("watermark", watermark);
         }
         return null;
     }

@@ -43,7 +43,7 @@ fn sizes_and_rates_are_rounded() {
 fn shares_round_to_all_or_nothing_only_if_they_are() {
     let cases = [(0, 500), (1, 10_000), (1, 3), (250, 500), (9_999, 10_000), (500, 500), (0, 0)];
     let shown = cases.map(|(part, whole)| percent(part, whole));
-    assert_eq!(shown, ["0%", "0.1%", "33.3%", "50.0%", "99.9%", "100%", "0%"]);
+    assert_eq!(shown, ["0%", "<0.1%", "33.3%", "50.0%", "99.9%", "100%", "0%"]);
 }
 
 #[test]

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::scenario::Role;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::Cause;
+use stormglass_scenarios::outcome::{Cause, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
@@ -33,14 +33,14 @@ fn a_row_is_read_as_it_was_written() {
     let again: RunRow = serde_json::from_str(&line).unwrap();
     assert_eq!(again, row);
     assert_eq!(to_line(&again), line);
-    let unjudged = RowVerdict::CouldNotJudge(UnjudgedReason {
+    let unjudged = Some(UnjudgedReason {
         cause: Cause::OutOfBudget.name().to_string(),
         reason: "outputs-destroyed".to_string(),
         why: "gone".to_string(),
         proofs: vec!["all of it".to_string()],
     });
-    for verdict in [RowVerdict::Holds, unjudged] {
-        let row = RunRow { verdict, ..row.clone() };
+    for (verdict, unjudged) in [(Verdict::Holds, None), (Verdict::CouldNotJudge, unjudged)] {
+        let row = RunRow { verdict, unjudged, violation: None, ..row.clone() };
         assert_eq!(serde_json::from_str::<RunRow>(&to_line(&row)).unwrap(), row);
     }
 }
@@ -53,8 +53,7 @@ fn a_signature_has_invariant_component_and_phase() {
     };
     let first = signature(&outcome);
     assert_eq!((first.invariant.as_str(), first.component.as_str()), ("legal-order", "flights"));
-    let Verdict::Broken { violations } = &mut outcome.verdict else { unreachable!() };
-    violations[0].subject = Subject::Role(Role::Worker);
+    outcome.findings.violations[0].subject = Subject::Role(Role::Worker);
     assert_eq!(signature(&outcome).component, "worker");
 
     let began = outcome.restarts[0].began;
@@ -69,8 +68,7 @@ fn a_signature_has_invariant_component_and_phase() {
         (last + after, "lull"),
     ];
     for (at, phase) in phases {
-        let Verdict::Broken { violations } = &mut outcome.verdict else { unreachable!() };
-        violations[0].at = at;
+        outcome.findings.violations[0].at = at;
         assert_eq!(signature(&outcome).phase, phase);
     }
 }

@@ -4,24 +4,27 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use serde_json::Value as Json;
-use stormglass_api::value::Value;
 use stormglass_audit::specification::Rule;
 use stormglass_flink::hazard_search::{
-    Blame, CheckBasis, CheckFinding, CheckTrial, CheckVerdict, CheckWarning, CommitFinding,
-    OperatorSize, SinkCheck, StepEffects, judge, recorded_case, search_gap, text_of,
+    Blame, CheckBasis, CheckFinding, CheckTrial, CheckWarning, CommitFinding, OperatorSize,
+    SearchGap, SinkCheck, StepEffects, check_warnings, recorded_case, search_gap, text_of,
 };
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_reference_sql::schedule::{StepEnd, StepRecord};
+use stormglass_runner::verdict::{Verdict, decide};
+use stormglass_scenarios::outcome::fates::Fate;
 use stormglass_sim::units::{Rate, Text as _};
-use stormglass_sql_plan::{ScriptNoteKind, duration_text};
+use stormglass_sql_plan::duration_text;
 
 use super::job::CheckedJob;
 use super::user_data::GivenData;
 use crate::command::result::ExitStatus;
 use crate::summary::checkpoints;
 use crate::summary::script_notes::{self, NoteKind};
+use crate::text::difference::{TableDiff, Wording, cells};
+use crate::text::fates;
 use crate::text::script::{binary, sink_title};
 use crate::text::words::{count, plural};
 
@@ -60,17 +63,15 @@ pub(in crate::command::flink) struct CheckReport {
     pub(super) assumed: Option<String>,
     #[serde(skip)]
     pub(super) exit: ExitStatus,
-    #[serde(skip)]
-    pub(super) is_clear: bool,
     /// The reason why hazards may be missing.
     #[serde(skip)]
     pub(crate) gap: Option<String>,
     pub(crate) findings: Vec<ReportedHazard>,
     /// Known defects of Flink, and hazards of the plan that no case showed.
     pub(crate) warnings: Vec<String>,
-    /// Labelled lines on the trials and the assumptions.
+    /// Labelled lines on the trials and the script, for a verbose report.
     pub(super) notes: Vec<(&'static str, String)>,
-    /// Labelled lines that replace the notes in a short report.
+    /// Limits and assumptions.
     #[serde(skip)]
     pub(super) brief: Vec<(NoteKind, String)>,
     pub(crate) load: String,
@@ -104,15 +105,7 @@ pub(crate) struct ReportedHazard {
     pub(crate) cause: String,
     /// The smallest case: pairs of a table and a record, or of nothing and an event.
     pub(super) input: Vec<(String, String)>,
-    pub(super) columns: Vec<String>,
-    /// Rows that the sink has, as it should.
-    pub(super) correct: Vec<Vec<String>>,
-    /// Rows that the sink lacks.
-    pub(super) expected: Vec<Vec<String>>,
-    /// Rows that the sink has, and should not have.
-    pub(super) actual: Vec<Vec<String>>,
-    /// Retractions that match no row.
-    pub(super) unmatched: Vec<Vec<String>>,
+    pub(super) rows: TableDiff,
     pub(super) remedy: String,
     /// Whether this case and the others are right with the remedy.
     pub(super) remedy_tried: bool,
@@ -175,14 +168,6 @@ fn assumption(trial: CheckTrial) -> &'static str {
     }
 }
 
-fn cell_text(value: &Value) -> String {
-    match value {
-        Value::Null => "NULL".to_string(),
-        Value::Str(text) => text.to_string(),
-        other => other.to_string(),
-    }
-}
-
 fn readable(bytes: Option<&[u8]>) -> Option<String> {
     bytes.and_then(binary).or_else(|| text_of(bytes))
 }
@@ -200,8 +185,7 @@ fn effect_lines(sink: &str, effects: &StepEffects) -> Vec<String> {
         format!("{} {effect}", operator.operator)
     });
     let changes = effects.changes.iter().map(|change| {
-        let cells = Vec::from_iter(change.iter().map(cell_text));
-        format!("{sink} gets {}[{}]", cells[0], cells[1..].join(", "))
+        format!("{sink} gets {}[{}]", change[0].unquoted(), cells(&change[1..]).join(", "))
     });
     rules.chain(changes).collect()
 }
@@ -313,7 +297,44 @@ fn remedy_text(finding: &CheckFinding) -> (&'static str, String) {
     }
 }
 
+fn wrong_rows(parsed: &ScenarioScript, finding: &CheckFinding) -> TableDiff {
+    let mut diff = TableDiff::of_sink(Some(parsed), &finding.case.sink);
+    if diff.columns.len() != finding.columns.len() {
+        diff.columns = finding.columns.iter().map(|(name, _)| name.clone()).collect();
+    }
+    let (mut wrong, key) = (finding.wrong.clone(), diff.key_columns());
+    let has_unmatched = finding.actual.values().any(|copies| *copies < 0);
+    let mut missing = finding.wrong.iter().filter(|(_, copies)| **copies < 0);
+    if finding.case.trial == CheckTrial::SharedKeys && finding.cause.is_some() {
+        diff.wording = Wording::Collision;
+        let mut kept = finding.actual.clone();
+        kept.retain(|row, _| wrong.keys().any(|lost| key.iter().all(|at| lost[*at] == row[*at])));
+        wrong.append(&mut kept);
+    } else if has_unmatched && missing.all(|(row, copies)| finding.actual.get(row) == Some(copies))
+    {
+        diff.wording = Wording::Retraction;
+    } else if wrong.iter().all(|(row, copies)| *copies > 0 && finding.correct.contains(row)) {
+        diff.wording = Wording::Repetition;
+    }
+    for (row, copies) in wrong {
+        let shown =
+            cells(&row).into_iter().zip(&finding.columns).map(|(cell, (_, is_unstable))| {
+                if *is_unstable && !has_unmatched { "*".into() } else { cell }
+            });
+        diff.add(shown.collect(), copies);
+    }
+    diff
+}
+
 impl ReportedHazard {
+    pub(crate) fn title(&self) -> String {
+        format!("{} in {}", self.hazard, self.sink_title)
+    }
+
+    pub(super) fn verdict(&self) -> &'static str {
+        if self.is_defect { "defect" } else { "hazard" }
+    }
+
     pub(super) fn new(
         job: &CheckedJob<'_>,
         finding: &CheckFinding,
@@ -329,24 +350,6 @@ impl ReportedHazard {
             .map(|cause| &cause.location)
             .or(insert.map(|insert| &insert.location))
             .filter(|_| parsed.unplanned.is_none());
-        let cell = |(value, (_, is_unstable)): (&Value, &(String, bool))| {
-            if *is_unstable && finding.actual.values().all(|times| *times > 0) {
-                "*".to_string()
-            } else {
-                cell_text(value)
-            }
-        };
-        let cells = |row: &Vec<Value>| Vec::from_iter(row.iter().zip(&finding.columns).map(cell));
-        let (mut expected, mut actual, mut unmatched) = (Vec::new(), Vec::new(), Vec::new());
-        // A positive `times` counts surplus copies of a row, a negative one missing copies.
-        for (row, times) in &finding.wrong {
-            let rows = match times {
-                1.. => &mut actual,
-                _ if finding.actual.get(row) == Some(times) => &mut unmatched,
-                _ => &mut expected,
-            };
-            rows.extend((0..times.abs()).map(|_| cells(row)));
-        }
         let (label, remedy) = remedy_text(finding);
         let offered = finding.remedy.as_ref().filter(|remedy| remedy.holds);
         ReportedHazard {
@@ -369,11 +372,7 @@ impl ReportedHazard {
             operator: finding.operator.as_ref().map(|state| state.operator),
             cause: cause_text(finding),
             input: story(finding, &[]),
-            correct: finding.correct.iter().map(cells).collect(),
-            columns: finding.columns.iter().map(|(name, _)| name.clone()).collect(),
-            expected,
-            actual,
-            unmatched,
+            rows: wrong_rows(parsed, finding),
             remedy_sentence: format!("{label}: {remedy}."),
             remedy,
             remedy_tried: offered.is_some(),
@@ -488,11 +487,7 @@ fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)
 
 fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
     let mut notes = Vec::new();
-    for SinkCheck { sink, tried, undetermined, failures, open, untried, obstacle, .. } in sinks {
-        for trial in untried {
-            notes.push(("limit", format!("{sink}: not tried on Flink: {}", trial_words(*trial))));
-        }
-        notes.extend(obstacle.iter().map(|why| ("ended early", format!("{sink}: {why}"))));
+    for SinkCheck { sink, tried, undetermined, failures, open, .. } in sinks {
         let trials = tried
             .iter()
             .map(|&(trial, cases)| format!("{} ({})", trial_words(trial), count(cases)));
@@ -509,15 +504,7 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
         }
     }
     notes.sort_by_key(|(label, _)| *label);
-    notes.extend(assumptions(sinks).map(|text| ("assumed", text)));
-    for note in parsed.notes() {
-        let label = match note.kind {
-            ScriptNoteKind::StandIn | ScriptNoteKind::Cut => "stand-in",
-            ScriptNoteKind::Version => "release",
-            ScriptNoteKind::PassedOver => "passed over",
-        };
-        notes.push((label, format!("{}: {}", parsed.place(&note.location), note.text)));
-    }
+    notes.extend(script_notes::located(parsed));
     notes
 }
 
@@ -563,12 +550,39 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
     merged.map(|(text, lines)| format!("{lines}: {text}")).chain(general).collect()
 }
 
-fn summary(
+fn gap_text(parsed: &ScenarioScript, gap: SearchGap) -> String {
+    match gap {
+        SearchGap::Obstacle(why) => why,
+        SearchGap::NoRows(sink) => {
+            format!("no case had rows in {} that could be compared", sink_title(parsed, &sink))
+        }
+        SearchGap::TooFewCases => "too few cases could be compared".into(),
+        SearchGap::EmptyTrial { sink, trial } => {
+            let remedy =
+                trial.hazard().map(|kind| format!("; `--allow {}` accepts that", kind.name()));
+            let (trial, remedy) = (trial_words(trial), remedy.unwrap_or_default());
+            let sink = sink_title(parsed, &sink);
+            format!("no case with {trial} had rows in {sink} that could be compared{remedy}")
+        }
+    }
+}
+
+fn has_own_defect(sinks: &[SinkCheck]) -> bool {
+    sinks.iter().flat_map(SinkCheck::serious_findings).any(|finding| finding.violation.is_some())
+}
+
+/// Returns the verdict on a script, and its sentence.
+fn judge(
+    scenario: &Scenario,
     parsed: &ScenarioScript,
-    verdict: &CheckVerdict,
     sinks: &[SinkCheck],
     allowed: &[String],
-) -> String {
+    refused: Vec<String>,
+) -> (Verdict, String) {
+    // The checked job is not the user's, so its findings are void.
+    if let Some(reason) = scenario.unsimulated_reason() {
+        return (Verdict::CouldNotJudge, reason);
+    }
     let (mut accepted, mut open) = (Vec::new(), Vec::new());
     for finding in sinks.iter().flat_map(SinkCheck::serious_findings) {
         let is_allowed = finding.is_allowed(allowed);
@@ -577,30 +591,37 @@ fn summary(
         list.push(format!("{name} in {}", sink_title(parsed, &finding.case.sink)));
     }
     let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
-    let mut findings = sinks.iter().flat_map(SinkCheck::serious_findings);
-    let has_unknown_cause = findings.any(|finding| finding.blame == Blame::Unknown);
-    let mut text = match verdict {
-        CheckVerdict::Broken => "Stormglass differs from its own reference".into(),
-        CheckVerdict::Defect | CheckVerdict::Hazard => open.join(", "),
-        CheckVerdict::Obstacle(why) => why.clone(),
-        CheckVerdict::Unexplained if has_unknown_cause => {
+    let mut findings = Vec::new();
+    if !refused.is_empty() {
+        open.extend(refused);
+        findings.push((Verdict::Hazard, open.join(", ")));
+    }
+    if scenario.checkpoint.are_off() {
+        let hazard = HazardKind::NoCheckpoints.name();
+        if scenario.allows(hazard) {
+            accepted.push(hazard.into());
+        } else if parsed.is_endless() {
+            open.push(hazard.into());
+            findings.push((Verdict::Hazard, open.join(", ")));
+        }
+    }
+    for finding in sinks.iter().flat_map(SinkCheck::serious_findings) {
+        let verdict = finding.verdict(allowed);
+        let reason = if has_own_defect(sinks) {
+            "Stormglass differs from its own reference".into()
+        } else if verdict.is_failure() {
+            open.join(", ")
+        } else if finding.blame == Blame::Unknown {
             "rows are wrong for an unknown cause".into()
-        }
-        CheckVerdict::Unexplained => "Flink and Stormglass compute different values".into(),
-        CheckVerdict::NoRows(sink) => {
-            format!("no case had rows in {} that could be compared", sink_title(parsed, sink))
-        }
-        CheckVerdict::TooFewCases => "too few cases could be compared".into(),
-        CheckVerdict::EmptyTrial { sink, trial } => {
-            let remedy =
-                trial.hazard().map(|kind| format!("; `--allow {}` accepts that", kind.name()));
-            let (trial, remedy) = (trial_words(*trial), remedy.unwrap_or_default());
-            let sink = sink_title(parsed, sink);
-            format!("no case with {trial} had rows in {sink} that could be compared{remedy}")
-        }
-        _ if accepted.is_empty() => format!("no hazard in {cases}"),
-        _ => format!("no other hazard in {cases}"),
-    };
+        } else {
+            "Flink and Stormglass compute different values".into()
+        };
+        findings.push((verdict, reason));
+    }
+    let gap = search_gap(sinks, allowed);
+    findings.extend(gap.map(|gap| (Verdict::CouldNotJudge, gap_text(parsed, gap))));
+    let other = if accepted.is_empty() { "" } else { " other" };
+    let (verdict, mut text) = decide(format!("no{other} hazard in {cases}"), findings);
     if !accepted.is_empty() {
         text += &format!("; allowed: {}", accepted.join(", "));
     }
@@ -613,12 +634,41 @@ fn summary(
     if sinks.iter().any(|sink| !sink.failures.is_empty()) {
         text += "; some rows fail the job";
     }
-    text
+    (verdict, text)
 }
 
 impl CheckReport {
+    /// Adds the losses in the samples themselves, which need no case. Names those that fail.
+    fn account_for_fates(&mut self, all: &[Fate]) -> Vec<String> {
+        let mut refused = Vec::new();
+        for fate in all {
+            let hazard = fate.rule.name();
+            let is_shown =
+                |it: &ReportedHazard| it.hazard == hazard && !it.allowed && !it.input.is_empty();
+            if fate.accepted.is_some() || self.findings.iter().any(is_shown) {
+                self.brief.push((NoteKind::Limit, fates::describe(fate)));
+                self.notes.push(("limit", fates::describe(fate)));
+                continue;
+            }
+            refused.push(format!("{hazard} in {}", fate.place));
+            let remedy = "correct the sample or the script";
+            self.findings.push(ReportedHazard {
+                hazard,
+                id: format!("{hazard}:{}", fate.place),
+                is_sampled: true,
+                sink: fate.place.clone(),
+                sink_title: fate.place.clone(),
+                cause: fates::describe(fate),
+                remedy: remedy.into(),
+                remedy_sentence: format!("Remedy: {remedy}."),
+                ..ReportedHazard::default()
+            });
+        }
+        script_notes::distinct(refused.into_iter())
+    }
+
     /// Adds the assumption of checkpoints, or the effects of having none. These need no case.
-    pub(super) fn account_for_checkpoints(&mut self, scenario: &Scenario, parsed: &ScenarioScript) {
+    fn account_for_checkpoints(&mut self, scenario: &Scenario, parsed: &ScenarioScript) {
         let hazard = HazardKind::NoCheckpoints.name();
         self.assumed = checkpoints::assumption(scenario, &format!("--try {hazard}"));
         if !scenario.checkpoint.are_off() {
@@ -628,20 +678,9 @@ impl CheckReport {
         let cause = format!("checkpoints are off, so {effects}");
         let limit = "the cases restart from a checkpoint; `run` restarts without one";
         self.brief.push((NoteKind::Limit, limit.into()));
-        self.notes.push(("limit", limit.into()));
         let allowed = scenario.allows(hazard);
-        if allowed {
-            self.summary += &format!("; allowed: {hazard}");
-        } else if !parsed.is_endless() {
-            if std::mem::take(&mut self.is_clear) {
-                self.verdict = "warning";
-            }
+        if !allowed && !parsed.is_endless() {
             return self.warnings.push(cause);
-        } else if self.exit == ExitStatus::Broken {
-            self.summary += &format!("; {hazard}");
-        } else {
-            self.summary = format!("{hazard}; with checkpoints, {}", self.summary);
-            (self.verdict, self.exit, self.is_clear) = ("hazard", ExitStatus::Broken, false);
         }
         let remedy = checkpoints::remedy(scenario);
         self.findings.push(ReportedHazard {
@@ -657,16 +696,37 @@ impl CheckReport {
         });
     }
 
-    /// Withdraws the verdict if the checked job lacks an input of the user's, and names the engine.
-    pub(super) fn account_for_inputs(&mut self, scenario: &Scenario) {
-        if let Some(reason) = scenario.unsimulated_reason() {
-            self.gap = Some(reason.clone());
-            (self.verdict, self.summary) = ("not judged", reason);
-            (self.exit, self.is_clear) = (ExitStatus::CouldNotJudge, false);
-        } else if let Some(caveat) = scenario.input_caveat() {
-            self.summary += &format!("; {caveat}");
+    /// Sets the verdict, after the last finding and warning.
+    pub(super) fn conclude(
+        &mut self,
+        scenario: &Scenario,
+        parsed: &ScenarioScript,
+        sinks: &[SinkCheck],
+        allowed: &[String],
+        fates: &[Fate],
+    ) {
+        let refused = self.account_for_fates(fates);
+        self.account_for_checkpoints(scenario, parsed);
+        let (verdict, sentence) = judge(scenario, parsed, sinks, allowed, refused);
+        let gap = search_gap(sinks, allowed).map(|gap| gap_text(parsed, gap));
+        self.gap = scenario.unsimulated_reason().or(gap);
+        self.exit = verdict.into();
+        let is_clear = verdict == Verdict::Holds
+            && self.warnings.is_empty()
+            && sinks.iter().all(|sink| sink.failures.is_empty());
+        self.verdict = match verdict {
+            Verdict::Holds if is_clear => "clear",
+            Verdict::Holds => "warning",
+            Verdict::Broken if !has_own_defect(sinks) => "defect",
+            _ => verdict.label(),
+        };
+        let mut clauses = vec![sentence];
+        if scenario.unsimulated_reason().is_none() {
+            let warnings = self.warnings.len() as u64;
+            clauses.extend((warnings > 0).then(|| plural(warnings, "warning")));
+            clauses.extend(scenario.input_caveat());
         }
-        self.summary += &format!("; on {}", self.engine);
+        self.summary = format!("{}; on {}", clauses.join("; "), self.engine);
     }
 
     pub(super) fn new(
@@ -679,44 +739,23 @@ impl CheckReport {
         given: &GivenData,
     ) -> CheckReport {
         let parsed = job.parsed;
-        let (mut verdict, warnings) = judge(parsed, sinks, allowed, defects);
+        let warnings = check_warnings(parsed, sinks, allowed, defects);
         let warnings = [given.warnings.clone(), warning_texts(parsed, &warnings)].concat();
-        if verdict == CheckVerdict::Clear && !warnings.is_empty() {
-            verdict = CheckVerdict::Warning;
-        }
         let on_data = data_notes(given, sinks);
-        let gap = search_gap(sinks, allowed).map(|gap| summary(parsed, &gap, sinks, allowed));
-        let mut summary = summary(parsed, &verdict, sinks, allowed);
-        if !warnings.is_empty() {
-            summary += &format!("; {}", plural(warnings.len() as u64, "warning"));
-        }
-        let (name, exit) = match verdict {
-            CheckVerdict::Broken => ("broken", ExitStatus::Broken),
-            CheckVerdict::Defect => ("defect", ExitStatus::Broken),
-            CheckVerdict::Hazard => ("hazard", ExitStatus::Broken),
-            CheckVerdict::Warning => ("warning", ExitStatus::Holds),
-            CheckVerdict::Clear => ("clear", ExitStatus::Holds),
-            _ => ("not judged", ExitStatus::CouldNotJudge),
-        };
         let findings = sinks.iter().flat_map(SinkCheck::serious_findings);
         let unknown =
             job.lack_of_meaning.iter().map(|why| format!("the meaning is unknown: {why}"));
         CheckReport {
             script: parsed.file.clone(),
             engine: job.engine(),
-            verdict: name,
-            summary,
+            verdict: Verdict::CouldNotJudge.label(),
+            summary: String::new(),
             assumed: None,
-            gap,
-            exit,
-            is_clear: verdict == CheckVerdict::Clear,
+            gap: None,
+            exit: ExitStatus::CouldNotJudge,
             findings: findings.map(|found| ReportedHazard::new(job, found, allowed)).collect(),
             warnings,
-            notes: notes(parsed, sinks)
-                .into_iter()
-                .chain(unknown.clone().map(|text| ("limit", text)))
-                .chain(on_data.iter().map(|(kind, text)| (kind.label(), text.clone())))
-                .collect(),
+            notes: notes(parsed, sinks),
             brief: unknown
                 .map(|text| (NoteKind::Limit, text))
                 .chain(on_data)
@@ -744,9 +783,7 @@ mod tests {
         sinks[0].obstacle = Some("no answer".into());
         for gap in ["not tried on Flink: bursts", "no answer"] {
             assert!(brief(&parsed, &sinks).iter().any(|(_, text)| text.ends_with(gap)), "{gap}");
-            assert!(notes(&parsed, &sinks).iter().any(|(_, text)| text.ends_with(gap)), "{gap}");
         }
-        let (verdict, _) = judge(&parsed, &sinks, &[], Vec::new());
-        assert_eq!(verdict, CheckVerdict::Obstacle("no answer".into()));
+        assert_eq!(search_gap(&sinks, &[]), Some(SearchGap::Obstacle("no answer".into())));
     }
 }

@@ -1,28 +1,29 @@
 //! The case of a hazard in a file.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use stormglass_flink::hazard_search::{CheckBasis, CheckCase, CheckFinding};
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_runner::case_header::CaseHeader;
 use stormglass_topologies::Registry;
 
 use super::job::CheckedJob;
 use super::page;
 use super::report::{ReportedHazard, story};
-use crate::command::flink::saved_job::{Detail, Rerun, SavedJob};
+use crate::command::flink::saved_job::{Detail, Rerun, SavedJob, header};
 use crate::command::result::ExitStatus;
+use crate::command::to_json;
 use crate::page::Terminal;
+use crate::report::Page;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::command::flink) struct SavedHazard {
+pub(crate) struct SavedHazard {
     job: SavedJob,
     case: CheckCase,
     hazard: String,
-    expected: Vec<Vec<String>>,
-    actual: Vec<Vec<String>>,
     /// The sentence on the remedy, which rests on other cases, too.
     remedy: String,
 }
@@ -32,39 +33,36 @@ pub(crate) fn case_json(
     scenario: &Scenario,
     finding: &CheckFinding,
     reported: &ReportedHazard,
-) -> Json {
+) -> String {
     let saved = SavedHazard {
         job: SavedJob::new(scenario),
         case: finding.case.clone(),
         hazard: reported.hazard.into(),
-        expected: reported.expected.clone(),
-        actual: reported.actual.clone(),
         remedy: reported.remedy_sentence.clone(),
     };
     let mut file = reported.case.clone();
     file["finding"] = json!({ "check": saved });
-    file
+    header_of(reported).to_json(&to_json(&file))
+}
+
+fn header_of(hazard: &ReportedHazard) -> CaseHeader {
+    header(hazard.verdict(), Some(hazard.hazard), &[&hazard.rows.missing, &hazard.rows.surplus])
 }
 
 impl SavedHazard {
-    pub(in crate::command::flink) fn rerun(
-        &self,
-        detail: Detail,
-        registry: &Registry,
-    ) -> Result<Rerun, Diagnostic> {
+    pub(crate) fn rerun(&self, detail: Detail, registry: &Registry) -> Result<Rerun, Diagnostic> {
         let scenario = self.job.load()?.with_programs(registry.programs(), 0)?;
         let job = CheckedJob::load(&scenario, registry)?;
         let kind = HazardKind::ALL.iter().copied().find(|kind| kind.name() == self.hazard);
-        let exit = ExitStatus::Broken;
         let flink = job.flink.as_ref().filter(|_| self.case.basis != CheckBasis::Stormglass);
         let (finding, effects) = match self.case.replay(job.parsed.script(), flink, kind) {
             Ok(replayed) => replayed,
             Err(why) => {
+                let page = Page::new(ExitStatus::CouldNotJudge, "not reproduced", &why);
                 return Ok(Rerun {
-                    page: String::new(),
+                    page,
+                    header: header("no finding", None, &why),
                     json: json!(why),
-                    exit,
-                    difference: Some(why),
                 });
             }
         };
@@ -73,16 +71,8 @@ impl SavedHazard {
         if detail == Detail::AllSteps {
             now.input = story(&finding, &effects);
         }
-        let is_same =
-            now.hazard == self.hazard && now.expected == self.expected && now.actual == self.actual;
-        let body = page::hazard(&job.parsed.file, &now, Terminal::of_stdout());
-        let verdict = if now.is_defect { "defect" } else { "hazard" };
-        Ok(Rerun {
-            page: format!("{verdict}: {} in {}\n\n{body}", now.hazard, now.sink_title),
-            json: json!(now),
-            exit,
-            difference: (!is_same)
-                .then(|| format!("the case has recorded {} with other rows", self.hazard)),
-        })
+        let mut page = Page::new(ExitStatus::Broken, now.verdict(), now.title());
+        page.add(page::hazard(&job.parsed.file, &now, Terminal::of_stdout()));
+        Ok(Rerun { page, json: json!(now), header: header_of(&now) })
     }
 }

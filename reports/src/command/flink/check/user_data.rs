@@ -7,6 +7,7 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_flink::hazard_search::{FlawKind, SampleFlaw, StatedFact, UserData};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Pace, Scenario};
+use stormglass_scenarios::outcome::fates::{Acceptance, Fate};
 use stormglass_scenarios::run::Setup;
 use stormglass_sql_plan::{Script, duration_text};
 use stormglass_topologies::Registry;
@@ -21,6 +22,8 @@ pub(super) struct GivenData {
     /// The size and the table of each sample, in words.
     pub(super) samples: Vec<String>,
     pub(super) warnings: Vec<String>,
+    /// The run of the samples, if there are any.
+    setup: Option<Setup>,
 }
 
 /// Returns the records of the topic of a table in their order of arrival.
@@ -144,6 +147,16 @@ impl GivenData {
                 }
             }
         }
+        self.setup = Some(setup);
         Ok(())
+    }
+
+    /// Returns what rules do to the samples in a run without faults.
+    pub(super) fn fates(self) -> Vec<Fate> {
+        let Some(mut setup) = self.setup else { return Vec::new() };
+        setup.plan.faults.clear();
+        let outcome = setup.run();
+        let own = outcome.fates.harms().filter(|fate| fate.accepted != Some(Acceptance::Generated));
+        own.cloned().collect()
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value as Json;
 use stormglass_flink::hazard_search::SinkCheck;
 use stormglass_flink::upgrade::edits::SinkPair;
 use stormglass_flink_rules::HazardKind;
@@ -35,13 +34,9 @@ fn parsed(checked: &Examined) -> &ScenarioScript {
     checked.scenario.origin.script().expect("only scripts are checked")
 }
 
-fn title(hazard: &ReportedHazard) -> String {
-    format!("{} in {}", hazard.hazard, hazard.sink_title)
-}
-
 fn new_hazard(hazard: &ReportedHazard, script: &str, age: &str) -> ReviewFinding {
     let allowed = if hazard.allowed { " and allowed" } else { "" };
-    let mut finding = ReviewFinding::note(Hazards, format!("{age}{allowed}: {}", title(hazard)));
+    let mut finding = ReviewFinding::note(Hazards, format!("{age}{allowed}: {}", hazard.title()));
     finding.place = hazard.line.map(|line| (hazard.file.as_deref().unwrap_or(script).into(), line));
     finding.text.extend(finding.place.iter().map(|(file, line)| format!(" ({file}:{line})")));
     // The cause of a known hazard comes from the plan. Others quote errors.
@@ -101,7 +96,7 @@ pub(super) fn findings(
     old: Option<Examined>,
     new: &Examined,
     sinks: &[SinkPair],
-    cases: &mut Vec<(String, Json)>,
+    cases: &mut Vec<(String, String)>,
 ) -> Vec<ReviewFinding> {
     let is_same = |was: &ReportedHazard, is: &ReportedHazard| {
         let is_pair = |pair: &SinkPair| pair.names[0] == was.sink && pair.names[1] == is.sink;
@@ -126,7 +121,7 @@ pub(super) fn findings(
         let age = match before {
             Some(_) if is_worse => "worse",
             Some(was) if hazard.allowed || !was.allowed => {
-                remaining.push(title(hazard));
+                remaining.push(hazard.title());
                 continue;
             }
             Some(_) => "no longer allowed",
@@ -145,7 +140,7 @@ pub(super) fn findings(
         findings.push(finding.rated(Unjudged, UNJUDGED).with_id("hazards:unknown"));
     } else {
         parts.extend(findings.is_empty().then(|| "none new".to_string()));
-        let titles = list(gone.iter().copied().map(title));
+        let titles = list(gone.iter().map(|hazard| hazard.title()));
         parts.extend((!gone.is_empty()).then(|| format!("gone: {titles}")));
     }
     parts.extend((!remaining.is_empty()).then(|| format!("as before: {}", list(&remaining))));

@@ -1,11 +1,18 @@
 //! The findings of a review, and its verdict.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::Serialize;
 use stormglass_format::scenario::ScenarioScript;
+use stormglass_runner::verdict::Verdict;
 
 use crate::command::result::ExitStatus;
+use crate::page::{Style, Terminal};
+use crate::report::{CiFinding, Page, PagePart, Urgency};
+
+/// Maximum number of findings of one topic in a short report.
+const SHOWN_FINDINGS: usize = 4;
 
 /// The questions that a review answers, in the order of its page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -37,11 +44,11 @@ pub(super) enum Severity {
 }
 
 impl Severity {
-    pub(super) fn exit(self) -> ExitStatus {
+    fn verdict(self) -> Verdict {
         match self {
-            Severity::Note | Severity::Change => ExitStatus::Holds,
-            Severity::Unjudged => ExitStatus::CouldNotJudge,
-            Severity::Harm => ExitStatus::Broken,
+            Severity::Note | Severity::Change => Verdict::Holds,
+            Severity::Unjudged => Verdict::CouldNotJudge,
+            Severity::Harm => Verdict::Hazard,
         }
     }
 }
@@ -85,7 +92,17 @@ impl ReviewFinding {
         ReviewFinding { place: place.map(|it| (it.file, it.line)), ..self }
     }
 
-    pub(super) fn sentence(&self) -> String {
+    fn urgency(&self) -> Urgency {
+        match self.severity {
+            Severity::Note if self.topic == Topic::Limit => Urgency::Warning,
+            Severity::Note => Urgency::Note,
+            Severity::Change => Urgency::Accepted,
+            Severity::Unjudged => Urgency::Unjudged,
+            Severity::Harm => Urgency::Failure,
+        }
+    }
+
+    fn sentence(&self) -> String {
         match &self.evidence {
             Some(evidence) => format!("{}: {evidence}", self.text),
             None => self.text.clone(),
@@ -121,6 +138,10 @@ impl ReviewReport {
         self.findings.sort_by_key(|finding| (finding.topic, std::cmp::Reverse(finding.severity)));
     }
 
+    pub(super) fn exit(&self) -> ExitStatus {
+        Verdict::of(self.findings.iter().map(|finding| finding.severity.verdict())).into()
+    }
+
     pub(super) fn severity(&self) -> Severity {
         self.findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Note)
     }
@@ -148,6 +169,43 @@ impl ReviewReport {
             }
         }
         format!("{}; on {}", parts.join("; "), self.engine)
+    }
+
+    pub(super) fn page(&self, terminal: Terminal) -> Page {
+        let mut page = Page::new(self.exit(), self.verdict(), self.summary());
+        if self.severity() == Severity::Change {
+            page.style = Style::Yellow;
+        }
+        let limit = if terminal.is_verbose() { usize::MAX } else { SHOWN_FINDINGS };
+        let mut ids = BTreeSet::new();
+        for findings in self.findings.chunk_by(|one, next| one.topic == next.topic) {
+            let label = findings[0].topic.label();
+            for finding in findings.iter().take(limit) {
+                let (mut part, message) = (PagePart::new(finding.urgency()), finding.sentence());
+                part.line(label, &message);
+                let place = finding.place.clone().or(Some((self.main_file.clone(), 1)));
+                part.finding = Some(CiFinding {
+                    name: label.into(),
+                    rule: Some(label.into()),
+                    message,
+                    place,
+                });
+                ids.extend(finding.id.as_deref().filter(|_| part.urgency > Urgency::Accepted));
+                page.add(part);
+            }
+            if let Some(next) = findings.get(limit) {
+                let text = format!("and {} more, with --verbose", findings.len() - limit);
+                page.line(next.urgency(), label, text);
+            }
+        }
+        if !ids.is_empty() {
+            page.line(
+                Urgency::Note,
+                "accept",
+                format!("with --accept {}", Vec::from_iter(ids).join(",")),
+            );
+        }
+        page
     }
 
     pub(super) fn without_evidence(mut self) -> ReviewReport {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value as Json;
 use stormglass_flink::upgrade::edits::SinkPair;
 use stormglass_format::problem::Diagnostic;
 use stormglass_sql_plan::FlinkVersion;
@@ -118,7 +117,7 @@ pub(super) fn findings(
     mut case: UpgradeCase,
     versions @ [old, new]: [&ProjectVersion; 2],
     sinks: &[SinkPair],
-    cases: &mut Vec<(String, Json)>,
+    cases: &mut Vec<(String, String)>,
 ) -> Result<Vec<ReviewFinding>, Diagnostic> {
     let mut inserts = versions.iter().flat_map(|version| &version.parsed().script().job.inserts);
     if inserts.all(|insert| insert.settings.is_batch) {
@@ -132,7 +131,7 @@ pub(super) fn findings(
     let (mut findings, mut restored) = (Vec::new(), Vec::new());
     for (number, files) in (1..).zip(jobs(versions, sinks)) {
         case.files = files;
-        let (report, job) = (case.run(&new.registry)?.with_samples(), case.files.as_ref());
+        let (report, job) = (case.run(&new.registry)?, case.files.as_ref());
         let mut finding = finding(&report, versions, job.map(|[_, file]| file));
         let is_own = |pair: &&SinkPair| {
             job.is_none_or(|[_, file]| new.parsed().place(&pair.location).file == *file)

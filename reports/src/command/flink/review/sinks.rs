@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_api::value::Value;
 use stormglass_flink::upgrade::edits::{ScriptEdits, SinkPair, TableEdit};
 use stormglass_flink::upgrade::rows::{RowChanges, RowComparison, compare_rows};
 use stormglass_flink::upgrade::{HostedUpgrade, UpgradeInput};
@@ -11,13 +10,12 @@ use stormglass_format::scenario::ScenarioScript;
 use super::report::ReviewFinding;
 use super::report::Severity::{Change, Harm, Note, Unjudged};
 use super::report::Topic::{Limit, Project, Rows, Tables};
-use crate::text::script::{binary_value, sink_title};
+use crate::text::difference::{TableDiff, Wording, cells, paired};
+use crate::text::script::sink_title;
 use crate::text::words::{count, plural};
 
-/// Maximum number of names in a list, and of values in an example.
+/// Maximum number of names in a list.
 const SHOWN_NAMES: usize = 4;
-/// Maximum number of characters of a value in an example.
-const SHOWN_LENGTH: usize = 30;
 
 pub(super) fn list(names: impl IntoIterator<Item = impl ToString>) -> String {
     let names = Vec::from_iter(names.into_iter().map(|name| name.to_string()));
@@ -143,36 +141,32 @@ fn unshown(title: &str, pair: &SinkPair, rows: usize) -> ReviewFinding {
         .with_id(format!("unshown:{}", pair.names[1]))
 }
 
-fn cell(value: &Value) -> String {
-    let text = binary_value(value).unwrap_or_else(|| value.to_string());
-    match text.char_indices().nth(SHOWN_LENGTH) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text,
-    }
-}
-
-/// Shows one row. Of a changed row, it has the first column and those that differ.
-fn example(rows: &RowChanges) -> String {
-    let Some([old, new]) = rows.changed.first() else {
-        let row = rows.gone.iter().chain(&rows.added).take(1).flatten();
-        return list(rows.columns.iter().zip(row).map(|(name, it)| format!("{name}={}", cell(it))));
-    };
-    list(rows.columns.iter().enumerate().filter_map(|(at, name)| match old[at] == new[at] {
-        true => (at == 0).then(|| format!("{name}={}", cell(&old[at]))),
-        false => Some(format!("{name}={} -> {}", cell(&old[at]), cell(&new[at]))),
-    }))
-}
-
 fn changed_rows(title: &str, origin: &str, rows: &RowChanges) -> ReviewFinding {
-    let changed = format!("changed in {}", list(rows.changed_columns()));
-    let kinds =
-        [(rows.changed.len(), &*changed), (rows.gone.len(), "gone"), (rows.added.len(), "new")];
+    let pairs = paired([&rows.gone[..], &rows.added[..]], &rows.key, Vec::as_slice);
+    let mut changed = Vec::from_iter(pairs.iter().filter_map(|[old, new]| old.zip(*new)));
+    if rows.key.is_empty() {
+        changed.clear();
+    }
+    let differing =
+        (0..rows.columns.len()).filter(|at| changed.iter().any(|(old, new)| old[*at] != new[*at]));
+    let columns = format!("changed in {}", list(differing.map(|at| &rows.columns[at])));
+    let [gone, added] = [&rows.gone, &rows.added].map(|all| all.len() - changed.len());
+    let kinds = [(changed.len(), &*columns), (gone, "gone"), (added, "new")];
+    let [missing, surplus] = pairs[0].map(|row| Vec::from_iter(row.map(|row| (cells(row), 1))));
+    let key = rows.key.iter().take(SHOWN_NAMES).map(|at| rows.columns[*at].clone()).collect();
+    let first = TableDiff {
+        columns: rows.columns.clone(),
+        key,
+        missing,
+        surplus,
+        wording: Wording::Versions,
+    };
     let parts = kinds.into_iter().filter(|(number, _)| *number > 0);
     let parts = Vec::from_iter(parts.map(|(rows, kind)| format!("{} {kind}", count(rows as u64))));
     let total = plural(rows.totals[0] as u64, "row");
     ReviewFinding::note(Rows, format!("{title} had {total} on {origin}; {}", parts.join("; ")))
         .rated(Change, "rows change")
-        .with_evidence(format!("e.g. {}", example(rows)))
+        .with_evidence(format!("e.g. {}", first.example().unwrap_or_default()))
 }
 
 fn schema(pair: &SinkPair) -> Option<ReviewFinding> {

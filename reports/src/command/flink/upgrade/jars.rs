@@ -4,16 +4,15 @@ use stormglass_flink::upgrade::{StateEffect, UpgradeAllowance};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Operation, Override};
 use stormglass_multilang::Programs;
-use stormglass_scenarios::outcome::{UpgradeEffect, UpgradedState, Verdict, Why};
+use stormglass_scenarios::outcome::{UpgradeEffect, UpgradedState, Verdict};
 use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_topologies::Registry;
 
 use super::UpgradeArgs;
-use super::render::JunitResult;
 use crate::cli::script::ScriptArgs;
-use crate::command::result::{CommandResult, ExitStatus, exit_status};
+use crate::command::result::CommandResult;
 use crate::command::run::save_case;
-use crate::page::{Terminal, printable};
+use crate::report::Page;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
 use crate::text::json::versioned::ResultJson;
@@ -32,18 +31,22 @@ pub(super) fn upgrade(
     let setup =
         crate::command::load_setup(&args.old, &settings(args, &registry)?, args.seed, &registry)?;
     let outcome = setup.clone().run();
-    let report = JarUpgrade::judge(Report::of_run(&setup, &outcome, ""));
+    let run = Report::of_run(&setup, &outcome, "");
     let saved = save_case(&setup.scenario, &outcome, args.case.as_deref());
-    let terminal = Terminal::of_stdout();
-    let text = match &saved {
-        _ if args.json => report.json(),
-        Ok(Some(path)) => report.page(terminal) + &terminal.rerun("replay", &shell::replay(path)),
-        _ => report.page(terminal),
+    let mut page = page(&run);
+    let text = if args.json {
+        let details = OutcomeJson::new(&outcome, &run.names());
+        ResultJson::new(&page, Some(outcome.seed)).document(&details)
+    } else {
+        if let Ok(Some(path)) = &saved {
+            page.rerun = Some(("replay", shell::replay(path)));
+        }
+        page.text(run.terminal)
     };
-    let mut result = CommandResult::new(text, report.exit);
+    let mut result = CommandResult::new(text, page.exit);
     result.record_write_error(saved.map(|_| ()));
     if let Some(path) = &args.junit {
-        result.write_file(path, &report.junit(args));
+        result.write_file(path, &page.junit(&args.new, &format!("upgrade from {}", args.old)));
     }
     Ok(result)
 }
@@ -81,91 +84,57 @@ fn settings(args: &UpgradeArgs, registry: &Registry) -> Result<Vec<Override>, Di
     Ok(settings)
 }
 
-/// A run, with its verdict in the words and exit codes of an upgrade of scripts.
-struct JarUpgrade<'a> {
-    run: Report<'a>,
-    states: &'a [UpgradedState],
-    verdict: &'static str,
-    sentence: String,
-    exit: ExitStatus,
-}
-
-impl<'a> JarUpgrade<'a> {
-    fn judge(run: Report<'a>) -> Self {
-        use ExitStatus::{Broken, Holds};
-        let outcome = run.outcome;
-        let states = outcome.upgrades.last().map_or(&[][..], |facts| &facts.states[..]);
-        let has_started = outcome.upgrades.last().is_some_and(|facts| facts.has_started);
-        let has = |effect| states.iter().any(|state| state.effect == effect);
-        let (_, on_run) = run.verdict_sentence();
-        let (verdict, exit, sentence) = match outcome.unjudged().map(|unjudged| &unjudged.why) {
-            Some(Why::UpgradeRefused { .. }) if has(UpgradeEffect::RefusedAtSubmission) => {
-                ("refused", Broken, "Flink rejects the savepoint at submission".to_string())
-            }
-            Some(Why::UpgradeRefused { .. }) => {
-                ("refused", Broken, "the job is accepted, and cannot read its state".to_string())
-            }
-            Some(Why::RecordFails { .. } | Why::BoltFails { .. }) if has_started => {
-                ("refused", Broken, format!("the job starts, and fails while running: {on_run}"))
-            }
-            Some(Why::OldJobUnjudged { .. }) => {
-                let sentence = format!("{on_run}; `run` the old jar to see why");
-                (run.verdict_label(), ExitStatus::CouldNotJudge, sentence)
-            }
-            None if outcome.verdict.is_hazard() => {
-                ("wrong", Broken, "Flink reports no error, but state is lost".to_string())
-            }
-            None if outcome.verdict == Verdict::Holds => {
-                let state = match has(UpgradeEffect::Lost) {
-                    true => "state is lost, as allowed",
-                    false if has(UpgradeEffect::Unknown) => "state may be lost, as allowed",
-                    false => "all state fits",
-                };
-                ("restores", Holds, format!("{state}; the new job ran to the end of the input"))
-            }
-            _ => (run.verdict_label(), exit_status(&outcome.verdict), on_run),
-        };
-        JarUpgrade { run, states, verdict, sentence, exit }
-    }
-
-    fn page(&self, terminal: Terminal) -> String {
-        let mut page = terminal.headline(self.exit.style(), self.verdict, &self.sentence);
-        let outcome = self.run.outcome;
-        for violation in outcome.violations().iter().filter(|_| !outcome.verdict.is_hazard()) {
-            page += &terminal.line("found", &self.run.names().finding(&violation.finding));
+/// Returns the report of a run, in the words and exit codes of an upgrade of scripts.
+fn page(run: &Report<'_>) -> Page {
+    let outcome = run.outcome;
+    let states = outcome.upgrades.last().map_or(&[][..], |facts| &facts.states[..]);
+    let has_started = outcome.upgrades.last().is_some_and(|facts| facts.has_started);
+    let has = |effect| states.iter().any(|state| state.effect == effect);
+    let (_, on_run) = run.verdict_sentence();
+    let fails_to_run = has_started && outcome.code_failure().is_some();
+    let (verdict, sentence) = match outcome.verdict {
+        _ if fails_to_run => {
+            ("refused", format!("the job starts, and fails while running: {on_run}"))
         }
-        let mut kept = Vec::new();
-        for UpgradedState { component, state, effect, reason } in self.states {
-            let name = printable(&format!("`{state}` of {component}"));
-            if *effect == UpgradeEffect::Kept {
-                kept.push(name);
-                continue;
-            }
-            let label = if effect.is_refusal() { "refused" } else { effect.name() };
-            page += &terminal.line(label, &(name + &unless_empty(": ", &printable(reason), "")));
+        Verdict::Hazard if has(UpgradeEffect::RefusedAtSubmission) => {
+            ("refused", "Flink rejects the savepoint at submission".to_string())
         }
-        if kept.len() > MAX_KEPT_STATES && !terminal.is_verbose() {
-            let others = kept.split_off(MAX_KEPT_STATES);
-            kept.push(format!("and {} more", others.len()));
+        Verdict::Hazard if states.iter().any(|state| state.effect.is_refusal()) => {
+            ("refused", "the job is accepted, and cannot read its state".to_string())
         }
-        page.extend((!kept.is_empty()).then(|| terminal.line("kept", &kept.join(", "))));
-        page
+        Verdict::Hazard if has(UpgradeEffect::Lost) => {
+            ("wrong", "Flink reports no error, but state is lost".to_string())
+        }
+        Verdict::Holds => {
+            let state = match has(UpgradeEffect::Lost) {
+                true => "state is lost, as allowed",
+                false if has(UpgradeEffect::Unknown) => "state may be lost, as allowed",
+                false => "all state fits",
+            };
+            ("restores", format!("{state}; the new job ran to the end of the input"))
+        }
+        _ => (run.verdict_label(), on_run),
+    };
+    let refusal = fails_to_run.then_some(Verdict::Hazard);
+    let exit = Verdict::of(refusal.into_iter().chain([outcome.verdict])).into();
+    let mut page = Page::new(exit, verdict, sentence);
+    for violation in outcome.violations().iter().filter(|_| outcome.verdict != Verdict::Hazard) {
+        page.lead.line("found", run.names().finding(&violation.finding));
     }
-
-    fn json(&self) -> String {
-        let result = ResultJson {
-            verdict: self.verdict,
-            passed: self.exit == ExitStatus::Holds,
-            summary: self.sentence.clone(),
-            report: self.page(Terminal::NONE.short()),
-            seed: Some(self.run.outcome.seed.to_string()),
-            ..ResultJson::default()
-        };
-        result.document(&OutcomeJson::new(self.run.outcome, &self.run.names()))
+    let mut kept = Vec::new();
+    for UpgradedState { component, state, effect, reason } in states {
+        let name = format!("`{state}` of {component}");
+        if *effect == UpgradeEffect::Kept {
+            kept.push(name);
+            continue;
+        }
+        let label = if effect.is_refusal() { "refused" } else { effect.name() };
+        page.lead.line(label, name + &unless_empty(": ", reason, ""));
     }
-
-    fn junit(&self, args: &UpgradeArgs) -> String {
-        let (verdict, exit, page) = (self.verdict, self.exit, self.page(Terminal::NONE));
-        JunitResult { verdict, exit, sentence: &self.sentence, page }.to_xml(&args.old, &args.new)
+    if kept.len() > MAX_KEPT_STATES && !run.terminal.is_verbose() {
+        let others = kept.split_off(MAX_KEPT_STATES);
+        kept.push(format!("and {} more", others.len()));
     }
+    page.lead.line("kept", kept.join(", "));
+    page
 }

@@ -1,22 +1,24 @@
 //! The sentences for the verdict on an upgrade, and for its findings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 use stormglass_flink::upgrade::{
-    RefusalPhase, RestoreAttempt, SinkDifference, StartVerdict, StateEffect, StateFinding,
+    RefusalPhase, RestoreAttempt, SinkDifference, StartFinding, StateEffect, StateFinding,
     UpgradeAllowance, UpgradeCause, UpgradeFindings, UpgradeInput, UpgradeObstacle,
 };
 use stormglass_flink_rules::unsimulated::function_caveat;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
+use stormglass_runner::verdict::Verdict;
 use stormglass_sql_plan::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
 use crate::summary::script_notes::{self, NoteKind};
+use crate::text::difference::TableDiff;
 use crate::text::script::{engine, sink_title};
 use crate::text::words::plural;
 
-const SAMPLE_ROWS: usize = 3;
+pub(super) const SAMPLE_ROWS: usize = 3;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct UpgradeReport {
@@ -32,7 +34,7 @@ pub(crate) struct UpgradeReport {
     /// The chains of operators of the old and of the new job.
     pub(crate) chains: [Vec<Vec<&'static str>>; 2],
     pub(crate) notes: Vec<String>,
-    /// Labelled lines that replace the notes in a short report.
+    /// Warnings and assumptions.
     #[serde(skip)]
     pub(crate) brief: Vec<(NoteKind, String)>,
 }
@@ -51,9 +53,9 @@ pub(crate) struct StartReport {
     pub(crate) phase: Option<&'static str>,
     pub(crate) states: Vec<StateReport>,
     pub(crate) sinks: Vec<SinkDifference>,
-    /// The name on a page of each of `sinks`.
+    /// The name on a page, and the rows, of each of `sinks`.
     #[serde(skip)]
-    pub(crate) titles: BTreeMap<String, String>,
+    pub(crate) rows: Vec<(String, TableDiff)>,
     #[serde(skip)]
     pub(crate) exit: ExitStatus,
 }
@@ -175,6 +177,18 @@ fn state_report(state: &StateFinding, scripts: [&ScenarioScript; 2]) -> StateRep
     }
 }
 
+fn wrong_rows(script: &ScenarioScript, rows: &SinkDifference) -> (String, TableDiff) {
+    let mut diff = TableDiff::of_sink(Some(script), &rows.sink);
+    // The first cell is the kind of the change.
+    let first = usize::from(rows.is_final_table);
+    if !rows.is_final_table {
+        diff.columns.insert(0, "change".into());
+    }
+    rows.missing.first.iter().for_each(|row| diff.add(row[first..].to_vec(), -1));
+    rows.unexpected.first.iter().for_each(|row| diff.add(row[first..].to_vec(), 1));
+    (sink_title(script, &rows.sink), diff)
+}
+
 impl StartReport {
     fn not_judged(sentence: String) -> StartReport {
         StartReport {
@@ -186,7 +200,7 @@ impl StartReport {
             phase: None,
             states: Vec::new(),
             sinks: Vec::new(),
-            titles: BTreeMap::new(),
+            rows: Vec::new(),
             exit: ExitStatus::CouldNotJudge,
         }
     }
@@ -198,71 +212,69 @@ impl StartReport {
         scripts: [&ScenarioScript; 2],
     ) -> StartReport {
         let [_, new_script] = scripts;
-        let (verdict, sinks) = findings.judge(attempt, new_script.script(), allowed);
+        let (verdict, finding, sinks) = findings.judge(attempt, new_script.script(), allowed);
         let states = attempt.states.iter().chain(&attempt.sinks);
         let names = |harms: Vec<StateEffect>| {
             Vec::from_iter(harms.into_iter().map(StateEffect::name)).join(", ")
         };
-        let refused = |sentence: &str| ("refused", ExitStatus::Broken, sentence.to_string());
-        let restores = |sentence: &str| ("restores", ExitStatus::Holds, sentence.to_string());
-        let unknown =
-            |sentence: &str| ("not judged", ExitStatus::CouldNotJudge, sentence.to_string());
         use RefusalPhase::*;
-        use StartVerdict::*;
-        let quotes_error = matches!(verdict, Broken(_) | Refused(Running));
-        let remedy = match &verdict {
+        use StartFinding::*;
+        let quotes_error = matches!(finding, Broken(_) | Refused(Running));
+        let remedy = match &finding {
             Unaudited(sink) => format!("; `--allow unaudited:{sink}` accepts that"),
             _ => String::new(),
         };
-        let (verdict, exit, outcome) = match verdict {
+        let exit = ExitStatus::from(verdict);
+        let verdict = match finding {
+            Refused(_) => "refused",
+            Wrong(_) | WrongAfterRestore(_) => "wrong",
+            _ if verdict == Verdict::Holds => "restores",
+            _ => verdict.label(),
+        };
+        let outcome = match finding {
             Broken(why) => {
-                ("broken", ExitStatus::Broken, format!("a defect of Stormglass in {why}"))
+                format!("a defect of Stormglass in {why}")
             }
-            Refused(Submission) => refused("Flink rejects the savepoint at submission"),
-            Refused(TaskStart) => refused("the job is accepted, and fails at task start"),
+            Refused(Submission) => "Flink rejects the savepoint at submission".into(),
+            Refused(TaskStart) => "the job is accepted, and fails at task start".into(),
             Refused(Running) => {
                 let error =
                     attempt.failure.as_ref().map_or(String::new(), |why| format!(": {why}"));
-                refused(&format!("the job starts, and fails while running{error}"))
+                format!("the job starts, and fails while running{error}")
             }
             Wrong(harms) => {
-                let sentence = format!("Flink reports no error, but state is {}", names(harms));
-                ("wrong", ExitStatus::Broken, sentence)
+                format!("Flink reports no error, but state is {}", names(harms))
             }
             WrongOnFlink(sink) => {
-                let sentence =
-                    format!("also without an upgrade, `{sink}` is not what the new script means");
-                ("broken", ExitStatus::Broken, sentence)
+                format!("also without an upgrade, `{sink}` is not what the new script means")
             }
             WrongAfterRestore(sink) => {
-                let sentence =
-                    format!("Flink reports no error, but `{sink}` is not what the script means");
-                ("wrong", ExitStatus::Broken, sentence)
+                format!("Flink reports no error, but `{sink}` is not what the script means")
             }
-            Unexplained(sink) if attempt.is_unmodelled => unknown(&format!(
+            Unexplained(sink) if attempt.is_unmodelled => format!(
                 "the state fits, but rows of `{sink}` differ from those of an uninterrupted job"
-            )),
-            NotRun => unknown("the state fits, but the jobs did not run"),
+            ),
+            NotRun => "the state fits, but the jobs did not run".into(),
             ReplacedFunction(name) => {
-                unknown(&format!("the class of `{name}` is replaced, and its state is unknown"))
+                format!("the class of `{name}` is replaced, and its state is unknown")
             }
-            MovedTable(name) => unknown(&format!(
-                "`{name}` has another address: the state fits only the same contents"
-            )),
-            Unexplained(sink) => unknown(&format!("rows of `{sink}` differ for an unknown reason")),
-            Unaudited(sink) => unknown(&format!(
+            MovedTable(name) => {
+                format!("`{name}` has another address: the state fits only the same contents")
+            }
+            Unexplained(sink) => format!("rows of `{sink}` differ for an unknown reason"),
+            Unaudited(sink) => format!(
                 "rows of `{sink}` come from old state of a changed operator, which cannot be \
                  audited"
-            )),
-            Allowed(harms) => restores(&format!("state is {}, which is allowed", names(harms))),
+            ),
+            Allowed(harms) => format!("state is {}, which is allowed", names(harms)),
             ChangedWithoutRows => {
-                unknown("the changed job wrote no rows to compare; give records with --input")
+                "the changed job wrote no rows to compare; give records with --input".into()
             }
-            Stale => restores("nothing is lost, but the change applies only to new records"),
-            NoRows => restores("all state fits; the job wrote no rows to compare"),
-            EqualRows => restores("the rows equal those of an uninterrupted job"),
-            AsMeant => restores("the final tables are what the script means"),
-            AsAfterRestart => restores("the rows equal those after a plain restart of the new job"),
+            Stale => "nothing is lost, but the change applies only to new records".into(),
+            NoRows => "all state fits; the job wrote no rows to compare".into(),
+            EqualRows => "the rows equal those of an uninterrupted job".into(),
+            AsMeant => "the final tables are what the script means".into(),
+            AsAfterRestart => "the rows equal those after a plain restart of the new job".into(),
         };
         let mut sentence = outcome.clone() + &remedy;
         if exit == ExitStatus::Holds
@@ -292,10 +304,7 @@ impl StartReport {
             quotes_error,
             phase: attempt.refusal().map(RefusalPhase::name),
             states: states.map(|state| state_report(state, scripts)).collect(),
-            titles: sinks
-                .iter()
-                .map(|rows| (rows.sink.clone(), sink_title(new_script, &rows.sink)))
-                .collect(),
+            rows: sinks.iter().map(|rows| wrong_rows(new_script, rows)).collect(),
             sinks,
             exit,
         }
@@ -356,14 +365,18 @@ fn brief(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<(Note
         .collect()
 }
 
-fn notes(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<String> {
-    let mut notes = warnings(findings, scripts);
+fn notes(
+    findings: &UpgradeFindings,
+    scripts: [&ScenarioScript; 2],
+    input: &UpgradeInput,
+) -> Vec<String> {
+    let basis =
+        findings.flink.as_ref().map_or("By the rules of Flink 2.3", |_| "With a real savepoint");
+    let (before, after) = (plural(input.stop as u64, "record"), input.records.len() - input.stop);
+    let mut notes = vec![format!("{basis}, with {before} before the stop and {after} after it.")];
     if !findings.unrecorded.is_empty() {
         let names = findings.unrecorded.join(", ");
         notes.push(format!("Assumed, never recorded in an upgrade of a real Flink: {names}."));
-    }
-    if scripts.into_iter().any(has_several_jobs) {
-        notes.push("All INSERTs of a script count as one job, as in a statement set.".into());
     }
     let script_notes = scripts.iter().flat_map(|parsed| parsed.notes());
     let shown = script_notes.filter(|note| note.kind != ScriptNoteKind::PassedOver);
@@ -416,7 +429,7 @@ impl UpgradeReport {
             starts,
             chains: findings.as_ref().map(|findings| findings.chains.clone()).unwrap_or_default(),
             brief: findings.as_ref().map_or(Vec::new(), |findings| brief(findings, scripts)),
-            notes: findings.as_ref().map_or(Vec::new(), |findings| notes(findings, scripts)),
+            notes: findings.as_ref().map_or(Vec::new(), |findings| notes(findings, scripts, input)),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The case of an upgrade in a file.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use stormglass_api::ids::Root;
 use stormglass_flink::upgrade::{HostedUpgrade, UpgradeAllowance, UpgradeInput, UpgradeOptions};
 use stormglass_flink_rules::options::DEFAULTS;
@@ -12,9 +12,10 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_plan::{Script, TableOption};
 use stormglass_topologies::Registry;
 
-use super::render;
-use super::report::{UpgradeReport, stateless_warning};
-use crate::command::flink::saved_job::{Detail, Rerun, SavedJob};
+use super::page::page;
+use super::report::{SAMPLE_ROWS, UpgradeReport, stateless_warning};
+use crate::command::flink::saved_job::{Detail, Rerun, SavedJob, header};
+use crate::command::to_json;
 use crate::page::Terminal;
 use crate::summary::script_notes::NoteKind;
 
@@ -35,7 +36,7 @@ pub(crate) struct UpgradeCase {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::command::flink) struct SavedUpgrade {
+pub(crate) struct SavedUpgrade {
     old: SavedJob,
     new: SavedJob,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -49,8 +50,6 @@ pub(in crate::command::flink) struct SavedUpgrade {
     is_native: bool,
     ignores_unclaimed: bool,
     allowed: Vec<String>,
-    verdict: String,
-    sinks: Json,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -106,14 +105,13 @@ impl UpgradeCase {
             stormglass_flink::upgrade::upgrade(scripts, &self.input, self.options, hosted.as_ref());
         let mut report = UpgradeReport::new(self.loaded(), &self.input, &findings, &self.allowed);
         if let Some(text) = stateless_warning(&self.jobs[1]) {
-            report.brief.insert(0, (NoteKind::Warning, text.clone()));
-            report.notes.insert(0, text);
+            report.brief.insert(0, (NoteKind::Warning, text));
         }
         Ok(report)
     }
 
-    /// Returns the contents of a case file. `report` has samples of rows.
-    pub(crate) fn to_json(&self, report: &UpgradeReport) -> Json {
+    /// Returns the contents of a case file.
+    pub(crate) fn to_json(&self, report: &UpgradeReport) -> String {
         let mut arrivals = self.input.records.iter().cloned().map(|(table, record)| Arrival {
             at_ns: record.arrival.nanos(),
             record: StepRecord { table, position: Root(0), record },
@@ -130,10 +128,9 @@ impl UpgradeCase {
             is_native: self.options.is_native,
             ignores_unclaimed: self.options.ignores_unclaimed,
             allowed: self.allowed.iter().map(UpgradeAllowance::name).collect(),
-            verdict: report.starts[0].verdict.into(),
-            sinks: json!(report.starts[0].sinks),
         };
-        json!({ "finding": { "upgrade": saved } })
+        let (start, input) = (&report.starts[0], json!({ "finding": { "upgrade": saved } }));
+        header(start.verdict, None, &start.sinks).to_json(&to_json(&input))
     }
 }
 
@@ -164,29 +161,17 @@ impl SavedUpgrade {
         })
     }
 
-    pub(in crate::command::flink) fn rerun(
-        &self,
-        detail: Detail,
-        registry: &Registry,
-    ) -> Result<Rerun, Diagnostic> {
+    pub(crate) fn rerun(&self, detail: Detail, registry: &Registry) -> Result<Rerun, Diagnostic> {
         let mut case = self.load()?;
         for job in &mut case.jobs {
             *job = job.clone().with_programs(registry.programs(), 0)?;
         }
-        let whole = case.run(registry)?;
-        let sampled = whole.clone().with_samples();
-        let start = &sampled.starts[0];
-        let is_same = start.verdict == self.verdict && json!(start.sinks) == self.sinks;
-        let (shown, terminal) = match detail {
-            Detail::AllSteps => (&whole, Terminal::of_stdout().verbose()),
-            Detail::Finding => (&sampled, Terminal::of_stdout()),
+        let report = case.run(registry)?;
+        let page = match detail {
+            Detail::AllSteps => page(&report, Terminal::NONE, usize::MAX),
+            Detail::Finding => page(&report, Terminal::of_stdout(), SAMPLE_ROWS),
         };
-        Ok(Rerun {
-            page: render::page(shown, terminal),
-            json: json!(shown),
-            exit: start.exit,
-            difference: (!is_same)
-                .then(|| format!("the case has recorded \"{}\" with other rows", self.verdict)),
-        })
+        let header = header(page.verdict, None, &report.starts[0].sinks);
+        Ok(Rerun { page, json: json!(report), header })
     }
 }

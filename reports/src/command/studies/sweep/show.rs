@@ -6,8 +6,9 @@ use std::path::Path;
 use serde::Serialize;
 use stormglass_format::scenario::Scenario;
 use stormglass_runner::case_header::PROGRAM;
+use stormglass_runner::verdict::Verdict;
 use stormglass_studies::sweep::SweepResults;
-use stormglass_studies::sweep::facts::{Measure, SweepVerdict};
+use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::statistics::{PairedDifference, Summary};
 
 use crate::command::result::{CommandResult, ExitStatus};
@@ -55,18 +56,21 @@ struct MeasureJson {
     difference: PairedDifference,
 }
 
-pub(super) fn exit_status(swept: &SweepResults) -> ExitStatus {
-    let mut runs = swept.points.iter().flat_map(|point| &point.runs);
-    if runs.any(|run| run.facts.verdict.is_failure()) {
-        ExitStatus::Broken
-    } else {
-        ExitStatus::Holds
-    }
+/// An overloaded run is a result of a sweep, so only failed runs and `doubts` count.
+pub(super) fn exit_status(swept: &SweepResults, doubts: &[Verdict]) -> ExitStatus {
+    let runs = swept.points.iter().flat_map(|point| &point.runs);
+    let failures = runs.map(|run| run.facts.verdict).filter(|verdict| verdict.is_failure());
+    Verdict::of(failures.chain(doubts.iter().copied())).into()
 }
 
 impl SweepReport<'_> {
     /// Returns the summary, and writes the files if there is a folder. None depends on the machine.
-    pub(crate) fn show(mut self, folder: Option<&Path>, is_json: bool) -> CommandResult {
+    pub(crate) fn show(
+        mut self,
+        folder: Option<&Path>,
+        is_json: bool,
+        doubts: &[Verdict],
+    ) -> CommandResult {
         let mut footnotes = self.footnotes();
         let methods = self.notes.iter().filter(|(label, _)| *label == "simulated");
         footnotes.extend(methods.map(|(_, text)| text.clone()));
@@ -82,7 +86,7 @@ impl SweepReport<'_> {
         let formulas = &work.as_ref().map_or(String::new(), MeasuredWork::page);
         let json = self.json(plot, work);
         let text = if is_json { json.clone() } else { self.text(plot, formulas) };
-        let mut result = CommandResult::new(text, exit_status(&self.swept));
+        let mut result = CommandResult::new(text, exit_status(&self.swept, doubts));
         let Some(folder) = folder else { return result };
         let outputs = [
             ("figure.svg", svg(plot).into_bytes()),
@@ -116,8 +120,8 @@ impl SweepReport<'_> {
 
     fn footnotes(&self) -> Vec<String> {
         let runs_with = |verdict| self.swept.points.iter().map(|point| point.count(verdict)).sum();
-        let unjudged: u64 = runs_with(SweepVerdict::CouldNotJudge);
-        let failed = runs_with(SweepVerdict::Broken) + runs_with(SweepVerdict::Hazard);
+        let unjudged: u64 = runs_with(Verdict::CouldNotJudge);
+        let failed = runs_with(Verdict::Broken) + runs_with(Verdict::Hazard);
         let verdicts = match (failed, unjudged) {
             (0, 0) => "all of which hold".to_string(),
             _ => format!("{failed} failed, {unjudged} not judged"),
@@ -205,7 +209,7 @@ impl SweepReport<'_> {
                 "guarantee": point.guarantee(),
                 "runs": point.runs.len(),
                 "failed": point.failed(),
-                "not_judged": point.count(SweepVerdict::CouldNotJudge),
+                "not_judged": point.count(Verdict::CouldNotJudge),
                 "measures": measures,
             }));
         }

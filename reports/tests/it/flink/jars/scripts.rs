@@ -64,7 +64,7 @@ fn an_option_that_the_replaced_connector_refuses_is_named() {
     let Some(project) = Project::new("unknown-option", &FLINK_2) else { return };
     let copy = "CREATE TABLE o WITH ('connector' = 'print', 'colour' = 'red') AS SELECT v FROM a";
     write_job(&project.folder, copy, &[(1, 1)]);
-    assert_names(&project.stormglass(RUN), 0, &["unknown option `colour`"]);
+    assert_names(&project.stormglass(RUN), 2, &["unknown option `colour`"]);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn late_rows_and_expiry_are_told_from_defects() {
     let queries = "SET 'table.exec.state.ttl' = '1s'; SELECT k, SUM(v) FROM a GROUP BY k;
         SELECT SUM(v) FROM a GROUP BY TUMBLE(ts, INTERVAL '5' SECOND)";
     write_job(&project.folder, queries, &[(1, 1), (2, 20), (4, 2), (8, 21)]);
-    let output = project.stormglass(&format!("{RUN} --allow ttl --set 'fault=[]'"));
+    let output = project.stormglass(&format!("{RUN} --allow ttl,late-rows --set 'fault=[]'"));
     // Only the pause after the first row outlasts the time to live.
     assert_names(
         &output,

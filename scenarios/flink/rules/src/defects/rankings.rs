@@ -26,7 +26,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         issue: Some("FLINK-39966"),
         message: "a top-1 that sorts ascending or by several keys does not retract the row that \
                   loses the first place",
-        remedy: "sort by one expression, descending",
+        remedy: "keep the order, but write it as one descending expression, such as `-x DESC`",
         is_at: |site| {
             is_taken_for_first_row(site)
                 && site.insert.settings.mini_batch().is_none()

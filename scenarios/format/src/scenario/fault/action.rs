@@ -15,6 +15,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Drift, Names, Share, SignedSpan, Size, Text};
 
 use self::field::{ActionField, Each, Lasting, LinkEnd, Maybe, Plain, Symmetric};
+use self::words::FOREVER_NAME;
 use crate::scenario::Target;
 use crate::units::{Drawn, Form, Pick, PickMin, Quantum, Stated};
 
@@ -22,7 +23,7 @@ mod field;
 pub(crate) mod table;
 mod words;
 
-pub use words::{Among, PowerDomain, Shape, Shutdown, Ways, allocating_role};
+pub use words::{Among, FOREVER, PowerDomain, Shape, Shutdown, Ways, allocating_role};
 
 /// Part of the cluster that an action affects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -261,7 +262,7 @@ macro_rules! define {
                 Ok(match kind {
                     $(ActionKind::$variant => {
                         $(let $field = match (find($key), usual!($($default)?)) {
-                            (Some(entry), _) => Some(SettingsValue::read(&entry.value)?),
+                            (Some(entry), _) => Some(read_value(kind, entry)?),
                             (None, Some(value)) => Some(
                                 <$kind as ActionField>::map::<Stated, F>($key, &value, None, pick),
                             ),
@@ -279,7 +280,7 @@ macro_rules! define {
                         let is_absent =
                             <$kind as ActionField>::absent::<F>().as_ref() == Some($field);
                         let is_written = !is_absent && !is_silent!($kind, $field $(, $default)?);
-                        is_written.then(|| TreeEntry::new($key, $field.write()))
+                        is_written.then(|| write_entry(self.kind(), $key, $field.write()))
                     }),*],)+
                 };
                 TreeNode::table(entries.into_iter().flatten().collect())
@@ -334,7 +335,7 @@ macro_rules! define {
                         format!($says)
                     })+
                 };
-                self.name().to_string() + &says
+                self.name().to_string() + &says.replace("for forever", FOREVER_NAME)
             }
             /// Returns the details that distinguish kinds of faults in campaigns.
             fn details(&self) -> Vec<String> {
@@ -351,6 +352,25 @@ table::actions!(define);
 
 /// An action as written in a scenario, with ranges as quantities.
 pub type ActionSpec = Action<Stated>;
+
+fn read_value<T: SettingsValue>(kind: ActionKind, entry: &TreeEntry) -> Result<T, SettingsError> {
+    if entry.value.as_text() != Some(FOREVER_NAME) {
+        return T::read(&entry.value);
+    }
+    if kind.takes_forever(&entry.key) {
+        return T::read(&FOREVER.write());
+    }
+    let names = ActionKind::PERMANENT.map(ActionKind::name).join(", ");
+    let message = format!("`{}` of `{kind}` cannot be \"{FOREVER_NAME}\"", entry.key);
+    Err(entry.value.error(message, format!("faults that can last are {names}")))
+}
+
+fn write_entry(kind: ActionKind, key: &str, value: TreeNode) -> TreeEntry {
+    if kind.takes_forever(key) && Span::read(&value) == Ok(FOREVER) {
+        return TreeEntry::new(key, FOREVER_NAME);
+    }
+    TreeEntry::new(key, value)
+}
 
 struct KeepRange;
 
@@ -389,6 +409,10 @@ impl JsonSchema for ActionSpec {
             let schemas = std::iter::once(target).chain(Self::key_schemas(*kind, generator));
             let properties = keys.iter().zip(schemas).map(|(key, mut schema)| {
                 schema.insert("description".into(), key.doc.into());
+                if kind.takes_forever(key.name) {
+                    let pattern = format!("^{FOREVER_NAME}$|{}", Between::<Span>::PATTERN);
+                    schema.insert("pattern".into(), pattern.into());
+                }
                 (key.name.to_string(), schema.to_value())
             });
             let required = keys.iter().filter(|key| !key.optional).map(|key| key.name);
@@ -455,6 +479,23 @@ impl<F: Form> Action<F> {
 }
 
 impl ActionKind {
+    /// The actions whose duration can be [`FOREVER`].
+    const PERMANENT: [ActionKind; 9] = [
+        Self::Crash,
+        Self::CrashMachine,
+        Self::PowerLoss,
+        Self::Pause,
+        Self::Isolate,
+        Self::Cut,
+        Self::Partition,
+        Self::StallDisk,
+        Self::LoseDisk,
+    ];
+
+    fn takes_forever(self, key: &str) -> bool {
+        matches!(key, "for" | "down") && Self::PERMANENT.contains(&self)
+    }
+
     /// Whether the action takes the target down immediately.
     pub const fn kills(self) -> bool {
         matches!(
@@ -469,6 +510,11 @@ impl ActionKind {
 }
 
 impl Action<Drawn> {
+    /// Whether the fault never heals.
+    pub fn is_permanent(&self) -> bool {
+        ActionKind::PERMANENT.contains(&self.kind()) && self.lasting() == Some(&FOREVER)
+    }
+
     /// Returns the label by which campaigns count faults: action and kind of target, without
     /// quantities.
     pub fn kind_label(&self, target: &Target) -> String {

@@ -134,6 +134,16 @@ pub enum Generator {
         #[setting(default)]
         spare_workers: bool,
     },
+    /// Faults that never heal, on the workers, coordinators and stores outside of a healthy core
+    /// that suffices for the job (TigerBeetle's liveness mode).
+    Lasting {
+        /// Number of faults: a number or a range.
+        #[setting(default = Between { min: 1, max: 3 }, range = 1..=ChaosSpec::MAX_FAULTS)]
+        faults: Between<u32>,
+        /// Whether processes only fail as a whole, so that missing heartbeats reveal each fault.
+        #[setting(default)]
+        fail_stop: bool,
+    },
 }
 
 /// A generator of random faults: one key besides `chance`.

@@ -111,18 +111,6 @@ pub enum StormGrouping {
     PartialKey,
 }
 
-/// A way in which the rows of a sink can differ from those of the run without faults.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
-#[names(what = "a difference", plural = "differences")]
-pub enum RowDamage {
-    /// A row is missing.
-    Lost,
-    /// A row has values that it does not have without faults.
-    Changed,
-    /// A row occurs too often.
-    Repeated,
-}
-
 /// Settings of all programs of a topology.
 #[settings]
 #[derive(Clone, PartialEq, Debug)]
@@ -140,10 +128,6 @@ pub struct StormSettings {
     /// Number of calls without a tuple after which a spout is taken to have no more.
     #[setting(default = 40)]
     pub idle_calls: u32,
-    /// The differences from the run without faults that are only warnings: "lost", "changed" or
-    /// "repeated" rows.
-    #[setting(default = vec![RowDamage::Repeated])]
-    pub tolerate: Vec<RowDamage>,
     /// Whether an emission that Storm 2.8.4 does not survive is an error, and not a warning.
     #[setting(default = false)]
     pub strict: bool,

@@ -59,7 +59,8 @@ pub struct Vertex {
     /// Size of the state of all tasks together. A source has none.
     #[setting(default = Size(0), range = Size(0)..=Size(1_000_000_000_000_000))]
     pub state: Size,
-    /// Rate at which the state changes, for incremental checkpoints. If absent, 100B per record.
+    /// Rate at which the state changes, for incremental checkpoints and changelogs. If absent, 100B
+    /// per record.
     #[setting(default, draw = "'200B/s'", when = "state")]
     pub changes: Option<Bandwidth>,
     /// Time for which a snapshot blocks each task.

@@ -7,7 +7,8 @@
 //! The duration of the input is not known yet. So a fault or an operation begins at a share of it
 //! or at an event, and never at an absolute time. The census checks that.
 
-use stormglass_format::scenario::{FaultSpec, TriggerSpec};
+use stormglass_format::scenario::{FaultSpec, Profile, TriggerSpec};
+use stormglass_sim::hash::split_mix;
 use stormglass_sim::settings::SettingsValue;
 
 use crate::faults::SystemFaults;
@@ -26,6 +27,28 @@ pub(super) fn add(draft: &mut Draft<'_>, draw: fn(&mut SystemFaults<'_>)) {
     draw(&mut generator);
     for fault in generator.faults {
         draft.add("fault", &fault.write().to_string());
+    }
+}
+
+/// One in this number of the jobs that may restart has lasting faults: a tenth of all jobs.
+const LASTING_ONE_IN: u64 = 4;
+const FAIL_STOP_ONE_IN: u64 = 8;
+
+/// Adds lasting faults to some seeds. It makes no named choice, so the rest of a job stays.
+pub(super) fn add_lasting(draft: &mut Draft<'_>) {
+    let mut random = draft.job.seed;
+    if !split_mix(&mut random).is_multiple_of(LASTING_ONE_IN) {
+        return;
+    }
+    // Flink and Storm do not tolerate the other faults.
+    let is_fail_stop = draft.accepted().cluster.profile != Profile::Catalog
+        || split_mix(&mut random).is_multiple_of(FAIL_STOP_ONE_IN);
+    let feature = ("lasting faults", if is_fail_stop { "fail-stop" } else { "any" });
+    if (draft.allowed)(feature) {
+        draft.job.offered.insert(feature);
+        draft.job.features.insert(feature);
+        let keys = format!("faults = '1..4', fail-stop = {is_fail_stop}");
+        draft.add("chaos", &format!("{{ lasting = {{ {keys} }} }}"));
     }
 }
 

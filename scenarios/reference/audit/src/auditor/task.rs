@@ -80,11 +80,6 @@ pub(super) struct TaskAudit {
 }
 
 impl TaskAudit {
-    pub(super) fn awaits_clock(&self) -> bool {
-        let [_, by_clock] = &self.due;
-        !by_clock.is_empty()
-    }
-
     pub(super) fn first_due_watermark(&self) -> Option<i64> {
         self.first_due_watermark
     }

@@ -1,5 +1,8 @@
 //! The surroundings in which a part of a query is evaluated.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
@@ -10,7 +13,7 @@ use stormglass_sql_plan::query::resolve::resolve_scalar;
 use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
 
 use super::formula::Formula;
-use crate::meaning::{ClockRange, NoMeaning};
+use crate::meaning::{ClockRange, NoMeaning, QueryLosses};
 use crate::table_input::{TableInput, TableRecords};
 
 /// Maximum number of lines that a join or a window function may return.
@@ -42,6 +45,7 @@ pub(super) struct Database<'a> {
     /// A watermark that all operators have reached, unless they have got the final one.
     pub(super) watermark: Option<i64>,
     pub(super) event_time_calls: &'a [OverCallSite],
+    pub(super) losses: Rc<RefCell<QueryLosses>>,
     ties: std::cell::Cell<u64>,
 }
 
@@ -68,7 +72,8 @@ impl<'a> Inputs<'a> {
 
 impl<'a> Database<'a> {
     pub(super) fn new(tables: &'a [Table], inputs: Inputs<'a>, clock: Option<ClockRange>) -> Self {
-        Database { tables, inputs, clock, watermark: None, event_time_calls: &[], ties: 0.into() }
+        let (losses, ties) = Default::default();
+        Database { tables, inputs, clock, watermark: None, event_time_calls: &[], losses, ties }
     }
 
     /// Returns a new number for a set of tied rows.
@@ -123,6 +128,11 @@ impl<'a> Context<'a> {
         let zone = insert.settings.time_zone.as_deref().filter(|name| *name != "UTC");
         let plain = Context::of_static_query(database, &insert.written.query);
         Context { insert: Some(insert), zone: zone.and_then(Zone::find), ..plain }
+    }
+
+    /// Returns the counter of losses. Only those of the final result are kept.
+    pub(super) fn losses(&self) -> Rc<RefCell<QueryLosses>> {
+        if self.moment == Moment::End { Rc::clone(&self.database.losses) } else { Rc::default() }
     }
 
     pub(super) fn is_static(&self) -> bool {

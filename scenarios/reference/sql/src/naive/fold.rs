@@ -1,8 +1,10 @@
 //! Aggregate functions by their definitions, over lines that can be open.
 
+use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::rc::Rc;
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
@@ -17,6 +19,7 @@ use super::formula::{Formula, all_hold};
 use super::sums::{ExactSum, FloatSum, Rounding, Spread, average};
 use crate::cell::{Cell, NULL, OpenCause, Origin, Possible};
 use crate::line::{Line, Truth};
+use crate::meaning::QueryLosses;
 
 /// A call of an aggregate function.
 #[derive(Clone)]
@@ -29,6 +32,8 @@ pub(super) struct Aggregator {
     pub(super) rounding: Rounding,
     /// The reason why the result can be open although all lines are exact.
     origin: Origin,
+    location: TextRange,
+    losses: Rc<RefCell<QueryLosses>>,
 }
 
 /// The result of [`Aggregator::of_exact`] for the last range of a list of lines.
@@ -63,6 +68,8 @@ impl Context<'_> {
             filter: self.formulas(call.filter.as_slice(), location),
             rounding: if self.is_static() { Rounding::InOrder } else { Rounding::AnyOrder },
             origin: cause.at(location),
+            location: location.clone(),
+            losses: self.losses(),
             call,
         }
     }
@@ -347,6 +354,11 @@ impl Fold<'_> {
 
     fn sum(&self) -> Cell {
         let ty = self.aggregator.sum_type();
+        if let Some(sum) = self.state.exact_sum.beyond(ty) {
+            let mut losses = self.aggregator.losses.borrow_mut();
+            losses.wrapped_sums += 1;
+            losses.first_sum.get_or_insert((self.aggregator.location.clone(), sum));
+        }
         match ty.is_float() {
             true => self.state.float_sum.total(ty, self.aggregator.rounding, self.origin()),
             false => self.state.exact_sum.total(ty, self.origin()),

@@ -151,6 +151,14 @@ impl Context<'_> {
             Vec::from_iter(table.description.columns.iter().filter(|column| column.is_written()));
         let values = target_values(&insert.written, &target, &grid.scope)?;
         grid.project(&self.formulas(&values, &insert.location), Scope::default());
-        Ok(grid.lines.into_iter().filter_map(|line| enforced(line, &target, insert)).collect())
+        let (losses, mut kept) = (self.losses(), Vec::with_capacity(grid.lines.len()));
+        for line in grid.lines {
+            let is_certain = line.is_certain();
+            match enforced(line, &target, insert) {
+                Some(line) => kept.push(line),
+                None => losses.borrow_mut().null_rows += u64::from(is_certain),
+            }
+        }
+        Ok(kept)
     }
 }

@@ -464,14 +464,8 @@ impl<'a> InputComparison<'a> {
         meaning: &Meaning,
         found: &RowCounts,
     ) -> Vec<Deviation> {
-        let in_sink = planned(sink, HazardKind::SinkKey).and_then(|cause| {
-            let mut lost = RowCounts::new();
-            for mut rivals in meaning.key_conflicts() {
-                rivals.remove(rivals.iter().position(|row| found.contains_key(row)).unwrap_or(0));
-                rivals.into_iter().for_each(|row| *lost.entry(row).or_default() -= 1);
-            }
-            Deviation::new(sink, cause, lost)
-        });
+        let in_sink = planned(sink, HazardKind::SinkKey)
+            .and_then(|cause| Deviation::new(sink, cause, meaning.displaced_rows(found)));
         let stale = Deviation::new(sink, DeviationCause::DroppedUpdates, meaning.stale_rows(found));
         in_sink
             .into_iter()

@@ -96,7 +96,7 @@ impl EarlierDeployment {
         let mut own = Findings::default();
         own.now = findings.now;
         checker.check_commits(&mut own);
-        self.checker.expiry.undecided = checker.expiry.undecided;
+        self.checker.expiry.assumed_loss = checker.expiry.assumed_loss;
         self.pass_on(&own, findings);
     }
 

@@ -1,6 +1,6 @@
 //! Verifies that no output of a completed checkpoint is lost because its transaction timed out at
 //! the receiver (`no-loss`). If the scenario assumes that outages are shorter than the transaction
-//! timeout and an outage was longer, the run has no verdict.
+//! timeout and an outage was longer, the loss is counted and allowed.
 //!
 //! The *outage* of a transaction is the time from the sink's snapshot that ends it until the first
 //! commit request, or until the end of the run if there was none. It includes delays at the
@@ -29,7 +29,7 @@ use stormglass_verdict::report::Findings;
 use super::lineage::Lineage;
 use super::restore::RestoreChecker;
 use super::staging::Staging;
-use crate::outcome::Why;
+use crate::outcome::fates::{Acceptance, Fate, FateEffect, FateRule};
 use crate::outcome::rows::LostTransaction;
 
 /// Tracks transactions that timed out or can no longer be committed.
@@ -47,7 +47,9 @@ pub(crate) struct ExpiryChecker {
     /// the receiver.
     rejected_commits: SortedMap<TransactionKey, Instant>,
     expired: Vec<ExpiredTransaction>,
-    pub(crate) undecided: Option<(Why, LossProof)>,
+    /// Time of the last restore of each task.
+    restores: SortedMap<TaskId, Instant>,
+    pub(crate) assumed_loss: Option<Fate>,
 }
 
 /// The period in which a transaction was open at its sink.
@@ -113,6 +115,12 @@ impl ExpiryChecker {
     /// Records the restore of a task as the start of its first transaction.
     pub(crate) fn on_restored(&mut self, task: TaskId, at: Instant) {
         self.start_times.insert(task, at);
+        self.restores.insert(task, at);
+    }
+
+    /// Whether a transaction is still prepared, as it was when its task last recovered.
+    pub(super) fn has_outlived_restore(&self, key: TransactionKey) -> bool {
+        self.pre_committed.get(&key).is_some_and(|(_, at)| Some(at) < self.restores.get(&key.0))
     }
 
     /// Ends a sink's transaction, which may be empty, and begins the next.
@@ -285,9 +293,14 @@ impl ExpiryChecker {
                 findings.raise(Violation { subject, finding, at, events });
             }
             None => {
-                let outage = round_to_millis(longest);
-                let why = Why::OutputsExpired { outputs, outage, timeout, enough };
-                self.undecided = Some((why, LossProof::Assumption { outage: longest, timeout }));
+                let job = dataflow.topology.name();
+                self.assumed_loss = Some(Fate {
+                    detail: enough
+                        .map(|time| format!("a timeout of {time} would have been enough")),
+                    accepted: Some(Acceptance::Allowed),
+                    proofs: vec![LossProof::Assumption { outage: longest, timeout }],
+                    ..Fate::new(FateRule::ExpiredOutputs, FateEffect::Lost, job, outputs)
+                });
             }
         }
     }

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
+use stormglass_api::ids::{CheckpointId, Child, ComponentId, Partition, Root, Sender, TaskId};
 use stormglass_api::topology::{Component, ComponentKind, Grouping, Input};
 use stormglass_reference::dataflow::{CoveredInput, Dataflow};
 use stormglass_reference::expected_outputs::SinkOutput;
@@ -20,7 +20,9 @@ use stormglass_reference::history::{ExecutionEntry, History};
 use stormglass_verdict::finding::{Finding, TupleId};
 use stormglass_verdict::report::Findings;
 
-use crate::checkers::delivery_guarantee::record_sets::{RecordSet, TupleSet, count_duplicates};
+use crate::checkers::delivery_guarantee::record_sets::{
+    RecordEffects, RecordSet, TupleSet, count_duplicates,
+};
 use crate::outcome::DuplicateFacts;
 
 /// Maximum depth below the root at which child numbers are tracked.
@@ -43,6 +45,8 @@ struct ComponentEffects {
     applied: Vec<TupleSet>,
     /// Records that need not arrive here, because their tree ended upstream.
     exempt: RecordSet,
+    /// Records for which an earlier deployment accounts.
+    earlier: RecordSet,
     /// Whether the component is keyed and has broadcast inputs, which need only update each task's
     /// broadcast state.
     has_broadcasts: bool,
@@ -62,7 +66,14 @@ impl Lineage {
             let has_broadcasts = component.is_keyed() && component.inputs.iter().any(is_broadcast);
             let exempt = RecordSet::empty(partitions);
             let applied = TupleSet::for_component(component, &dataflow);
-            ComponentEffects { applied, exempt, has_broadcasts, total: 0, duplicates: 0 }
+            ComponentEffects {
+                applied,
+                earlier: exempt.clone(),
+                exempt,
+                has_broadcasts,
+                total: 0,
+                duplicates: 0,
+            }
         };
         let effects = Arc::new(components.iter().map(new_effects).collect());
         Lineage { dataflow, exactly_once, effects }
@@ -77,6 +88,7 @@ impl Lineage {
         let all_effects = Arc::make_mut(&mut self.effects);
         for (effects, old) in all_effects.iter_mut().zip(from.effects.iter()) {
             (effects.exempt, effects.total) = (old.exempt.clone(), old.total);
+            effects.earlier.clone_from(&old.earlier);
             for (applied, old) in effects.applied.iter_mut().zip(&old.applied) {
                 applied.inherit(old);
             }
@@ -100,7 +112,7 @@ impl Lineage {
             let mut is_replayed = false;
             for partition in (0..partitions as u16).map(Partition) {
                 let before = 0..covered.end(job, component.id, partition);
-                before.for_each(|offset| effects.exempt.insert(Root::new(partition, offset)));
+                before.for_each(|offset| effects.earlier.insert(Root::new(partition, offset)));
                 is_replayed |= job
                     .readers(component.id, partition)
                     .any(|spout| saved[usize::from(spout.0)].is_none());
@@ -118,7 +130,7 @@ impl Lineage {
 
     /// Returns the number of checkpointed updates or published outputs of a component.
     #[cfg(test)]
-    pub(crate) fn effect_count(&self, component: stormglass_api::ids::ComponentId) -> u64 {
+    pub(crate) fn effect_count(&self, component: ComponentId) -> u64 {
         self.effects.get(usize::from(component.0)).map_or(0, |effects| effects.total)
     }
 
@@ -166,6 +178,12 @@ impl Lineage {
         }
     }
 
+    pub(super) fn effects(&self, component: ComponentId) -> RecordEffects<'_> {
+        let ComponentEffects { applied, exempt, earlier, .. } =
+            &self.effects[usize::from(component.0)];
+        RecordEffects { applied, exempt, earlier: Some(earlier) }
+    }
+
     pub(crate) fn duplicates(&self) -> DuplicateFacts {
         count_duplicates(&self.dataflow, |component| self.effects[component].duplicates)
     }
@@ -202,7 +220,7 @@ impl Lineage {
     /// their outputs.
     pub(super) fn exempt_at_sinks(&mut self, covered: &CoveredInput<'_>) {
         for sink in self.dataflow.topology.sinks() {
-            let exempt = &mut Arc::make_mut(&mut self.effects)[index_of(sink)].exempt;
+            let exempt = &mut Arc::make_mut(&mut self.effects)[index_of(sink)].earlier;
             for partition in (0..exempt.0.len() as u16).map(Partition) {
                 let before = 0..covered.end(&self.dataflow, sink.id, partition);
                 before.for_each(|offset| exempt.insert(Root::new(partition, offset)));
@@ -266,7 +284,9 @@ impl Lineage {
         for applied in &self.effects[index_of(component)].applied {
             applied.add_to(Partition(partition), &mut bitmap);
         }
-        self.effects[index_of(component)].exempt.0[usize::from(partition)].add_to(&mut bitmap);
+        let ComponentEffects { exempt, earlier, .. } = &self.effects[index_of(component)];
+        exempt.add_to(Partition(partition), &mut bitmap);
+        earlier.add_to(Partition(partition), &mut bitmap);
         bitmap
     }
 }

@@ -4,8 +4,7 @@
 //! Outputs of an unreadable checkpoint stay visible, and a generation that starts from an older
 //! checkpoint publishes them again. Transactions cannot prevent this, because they were recorded in
 //! the lost checkpoint. The checkers allow one repetition, continue to compare state and outputs,
-//! and finally report exactly-once as undecided. If all sinks are idempotent, nothing is visible
-//! twice and the run gets a normal verdict.
+//! and count its records as repeated. If all sinks are idempotent, nothing is visible twice.
 
 use stormglass_api::ids::CheckpointId;
 use stormglass_api::topology::{ComponentKind, Delivery, SourceKind};
@@ -15,7 +14,7 @@ use stormglass_reference::epochs::Oracle;
 
 use super::lineage::Lineage;
 use crate::checkers::checker::RunDescription;
-use crate::outcome::Why;
+use crate::outcome::fates::{Fate, FateEffect, FateRule};
 use crate::protocol_state::retention::Retention;
 
 /// The checkers' state at the newest completed checkpoints. Clones share what has not changed
@@ -35,7 +34,7 @@ pub(crate) struct RetainedStates {
     retains_several: bool,
     states: Retention<Box<(Lineage, Oracle)>>,
     pub(crate) all_lost: bool,
-    pub(crate) undecided: Option<Why>,
+    pub(crate) fates: Vec<Fate>,
 }
 
 impl RetainedStates {
@@ -55,7 +54,7 @@ impl RetainedStates {
                 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
             states: Retention::new(max_retained),
             all_lost: false,
-            undecided: None,
+            fates: Vec::new(),
         }
     }
 
@@ -83,15 +82,25 @@ impl RetainedStates {
     }
 
     /// Drops the checkpoint `gone`, and returns the state at the newest remaining checkpoint, if
-    /// any.
-    pub(crate) fn fall_back(&mut self, gone: CheckpointId) -> Option<Box<(Lineage, Oracle)>> {
+    /// any. `newest` is the oracle at `gone`.
+    pub(crate) fn fall_back(
+        &mut self,
+        gone: CheckpointId,
+        newest: &Oracle,
+        job: &str,
+    ) -> Option<Box<(Lineage, Oracle)>> {
         self.states.remove(gone);
         let (restored, state) = self.states.newest()?;
         let state = state.clone();
-        if self.reads_queue {
-            self.undecided = Some(Why::AcknowledgedInputLost { gone, restored });
-        } else if self.may_duplicate {
-            self.undecided = Some(Why::CheckpointDestroyed { gone, restored });
+        if self.reads_queue || self.may_duplicate {
+            let positions = newest.positions.concat().into_iter().zip(state.1.positions.concat());
+            let records = positions.map(|(reached, start)| reached.saturating_sub(start)).sum();
+            let effect = if self.reads_queue { FateEffect::Lost } else { FateEffect::Repeated };
+            let detail = Some(format!("the job fell back to checkpoint {}", restored.0));
+            self.fates.push(Fate {
+                detail,
+                ..Fate::new(FateRule::DestroyedCheckpoint, effect, job, records)
+            });
         }
         Some(state)
     }
@@ -99,8 +108,5 @@ impl RetainedStates {
     /// Records that no checkpoint is left to restore.
     pub(crate) fn on_state_lost(&mut self) {
         self.all_lost = self.data_destroyed;
-        if self.data_destroyed {
-            self.undecided = Some(Why::AllCheckpointsDestroyed);
-        }
     }
 }

@@ -17,7 +17,7 @@ use stormglass_cluster::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{Invariant, Witness};
 
-use super::{CLIENT, History, LEADER, STORE, WORKER, idle_source, start, start_with};
+use super::{CLIENT, History, LEADER, STORE, WORKER, start, start_with};
 use crate::checkers::checker::{LeakedMemory, Placement, StoredFile};
 use crate::checkers::tests::with_scenario;
 
@@ -181,43 +181,6 @@ fn a_new_leader_adopts_tasks_that_run() {
     assert!(!is_needless(&[&started], 5));
     assert!(!is_needless(&[], 0));
     assert!(!is_needless(&[&started, &Detail::TasksDisconnected { generation: GENERATION }], 0));
-}
-
-#[test]
-fn disconnected_tasks_wait_for_one_monitor_tick() {
-    let stalls = |reported_in, seconds| {
-        let mut history = start_with(|run| {
-            with_scenario(run, |scenario| scenario.cluster.monitor_interval = Span::secs(30))
-        });
-        history.grant(1, 1).grant(2, 1).observe(LEADER, O::Running { generation: Generation(2) });
-        for _ in 0..seconds {
-            history.detail(Detail::TasksDisconnected { generation: Generation(reported_in) });
-            history.inspect_for(1, |snapshot| snapshot.stalled_tasks = 1);
-        }
-        history.breaks(Invariant::NoStall)
-    };
-    assert!(!stalls(2, 31));
-    assert!(stalls(2, 32), "further losses do not move the tick");
-    assert!(stalls(1, 20), "replaced tasks explain nothing");
-}
-
-#[test]
-fn a_lost_spared_task_waits_for_one_monitor_tick() {
-    let stalls = |lost, seconds| {
-        let mut history = start_with(|run| {
-            with_scenario(run, |scenario| scenario.cluster.monitor_interval = Span::secs(30))
-        });
-        let (generation, task) = (Generation(2), TaskId(lost));
-        history.grant(1, 1).observe(LEADER, O::Spared { generation, task, since: GENERATION });
-        history.grant(2, 1).detail(Detail::SparedTaskLost { generation: GENERATION, task });
-        history.observe(LEADER, O::Running { generation }).inspect_for(seconds, |snapshot| {
-            (snapshot.stalled_tasks, snapshot.runnable) = (1, vec![idle_source(Vec::new())]);
-        });
-        history.breaks(Invariant::NoStall)
-    };
-    assert!(!stalls(1, 31));
-    assert!(stalls(1, 32));
-    assert!(stalls(2, 3), "other tasks continue");
 }
 
 /// Returns an assignment to two workers with one executor per task.

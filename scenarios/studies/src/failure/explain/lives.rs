@@ -259,7 +259,10 @@ pub fn is_about_data(violation: &Violation) -> bool {
     let named = Named::of(violation);
     !matches!(
         violation.finding,
-        Finding::Submitted { .. } | Finding::UpgradeHarmed { .. } | Finding::NoCheckpoints { .. }
+        Finding::Submitted { .. }
+            | Finding::UpgradeHarmed { .. }
+            | Finding::UpgradeRefused { .. }
+            | Finding::NoCheckpoints { .. }
     ) && (named.records.len() + named.tuples.len() + named.fingerprints.len() > 0
         || matches!(violation.finding, Finding::VersionAltered { .. })
         || matches!(

@@ -1,6 +1,6 @@
 //! The lasting waits of the tasks of a job that stands still.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::ids::TaskId;
 use stormglass_cluster::observation::wait::Wait;
@@ -33,5 +33,8 @@ pub fn lasting_until(setup: &Setup, end: Instant) -> Vec<(Instant, TaskId, Wait)
     began.retain(|_, at| end.since(*at) >= MIN_WAIT);
     let mut waits = Vec::from_iter(began.into_iter().map(|((task, wait), at)| (at, task, wait)));
     waits.sort_unstable();
+    // One fetch is for all partitions of a task.
+    let mut fetching = BTreeSet::new();
+    waits.retain(|(_, task, wait)| !matches!(wait, Wait::Fetch { .. }) || fetching.insert(*task));
     waits
 }

@@ -42,28 +42,30 @@ impl Shrinker<'_> {
     /// Reduces the input: ends it earlier, moves faults and operations earlier, and lowers its
     /// rate.
     pub(super) fn shrink_records(&mut self) {
-        for topic in self.topics() {
-            let keep = format!("{}.keep", topic.key);
-            // The number of kept records says nothing about the length of the input.
-            if self.search.best.text.get(&keep).is_some() {
-                return;
-            }
+        for topic in self.whole_topics() {
             // With `keep`, a job reads a copy of another's topic, whose first records can differ.
             let mut copied = self.search.best.clone();
-            copied.text.set(&keep, topic.kept.write());
+            copied.text.set(&format!("{}.keep", topic.key), topic.kept.write());
             if topic.rate.is_none() && self.search.accept_first(vec![copied]).is_some() {
                 return self.remove_records();
             }
         }
-        loop {
+        while !self.whole_topics().is_empty() {
             let before = self.search.accepted;
-            self.topics().iter().for_each(|topic| self.truncate_topic(topic));
+            self.whole_topics().iter().for_each(|topic| self.truncate_topic(topic));
             self.shorten_gaps();
-            self.topics().iter().for_each(|topic| self.lower_rate(topic));
+            self.whole_topics().iter().for_each(|topic| self.lower_rate(topic));
             if self.search.accepted == before {
                 return;
             }
         }
+    }
+
+    /// Returns the topics without `keep`, whose number of records tells their length.
+    fn whole_topics(&self) -> Vec<Topic> {
+        let mut topics = self.topics();
+        topics.retain(|topic| self.search.best.text.get(&format!("{}.keep", topic.key)).is_none());
+        topics
     }
 
     /// Removes halves of each topic, then quarters and so on, down to single records. One remains.
@@ -122,7 +124,7 @@ impl Shrinker<'_> {
             let times = self.search.best.times();
             let Some(&at) = times.get(number) else { return };
             let before = number.checked_sub(1).map_or(Instant::ZERO, |previous| times[previous]);
-            let topics = self.topics();
+            let topics = self.whole_topics();
             let candidates = GAPS.iter().filter_map(|gap| {
                 let by = at.since(before).as_nanos().checked_sub(gap.as_nanos())?;
                 let by = Some(Span::nanos(by)).filter(|by| *by >= Span::millis(500))?;

@@ -52,7 +52,9 @@ impl Shrinker<'_> {
             let mut next = self.search.best.clone();
             let chosen = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| is_selected(*at));
             for (_, fault) in chosen {
-                fault.action = fault.action.map(None, &mut rounding);
+                if !fault.action.is_permanent() || rounding.max_duration != NO_LIMIT {
+                    fault.action = fault.action.map(None, &mut rounding);
+                }
             }
             next
         };

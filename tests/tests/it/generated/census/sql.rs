@@ -242,6 +242,7 @@ fn run_recorded(job: RecordedScript, edit: impl Fn(String) -> String) -> Result<
     let script = serde_json::Value::from(edit(job.statements("given", "written")));
     let text = format!(
         "topology.script = 'job'\nscripts.job = {script}\ncheckpoint.interval = '100ms'\n\
+         allow-hazards = ['flink-refusal']\n\
          topics.given = {{ jsonl.file = '{}', rate = '100/s' }}\nexpected-rows.written = '{}'",
         job.input(),
         job.output()

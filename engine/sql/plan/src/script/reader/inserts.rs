@@ -268,7 +268,7 @@ impl ScriptReader<'_> {
             settings: self.session.settings.clone(),
             version: self.session.version,
             statement: parsed.number,
-            location: parsed.location.clone(),
+            location: parsed.own_start..parsed.location.end,
         };
         let inserts = if parsed.is_explained { &mut self.explained } else { &mut self.inserts };
         inserts.push(insert);

@@ -75,7 +75,9 @@ fn a_campaign_on_a_page() {
     (0..3).for_each(|_| calm.effective_faults.add(0));
     let storm = tally();
     let summary = summary(&[&storm, &calm], None);
-    let page = summary.text(Terminal::NONE) + &summary.coverage(Terminal::NONE);
+    let mut page = summary.page();
+    summary.add_coverage(&mut page, Terminal::NONE);
+    let page = page.text(Terminal::NONE);
     for line in page.lines() {
         assert!(line.chars().count() <= crate::page::WIDTH, "{line}");
         assert_eq!(line, line.trim_end(), "blanks at the end");
@@ -108,7 +110,7 @@ fn a_campaign_that_holds_is_short() {
     (holds.runs, holds.holds, holds.disturbed, holds.wanted) = (60, 60, 58, 100_000);
     holds.planted.insert("shared-counter".to_string(), PlantedBugCounts { reached: 10, caught: 0 });
     let many = [&holds; 22];
-    let page = |tallies: &[&Tally], stopped| summary(tallies, stopped).text(Terminal::NONE);
+    let page = |tallies: &[&Tally], stopped| summary(tallies, stopped).page().text(Terminal::NONE);
     insta::assert_snapshot!(page(&many, Some("stopped by the time limit")), @"
     holds: 1,320 runs of 22 scenarios, 96.7% of them with faults
     1,320 of 2,200,000 seeds, stopped by the time limit

@@ -7,6 +7,10 @@ use stormglass_sim::units::{Bandwidth, Drift, Names, Share, SignedSpan, Size, Te
 
 use crate::scenario::{Role, Target};
 
+/// Duration of a fault that never heals. It is the longest that a scenario can state.
+pub const FOREVER: Span = Span::hours(3_650 * 24);
+pub(super) const FOREVER_NAME: &str = "forever";
+
 pub trait DescribeValue: Text {
     /// Returns one or two words, or nothing for a default that needs no mention.
     fn describe(&self) -> String {
@@ -151,6 +155,9 @@ impl DescribeValue for Site {
 impl DescribeValue for Span {
     /// Rounds to milliseconds, unless the span is shorter than 1 ms.
     fn describe(&self) -> String {
+        if *self == FOREVER {
+            return FOREVER_NAME.to_string();
+        }
         let rounded = Span::millis((self.as_nanos() + 500_000) / 1_000_000);
         if *self < Span::millis(1) { *self } else { rounded }.to_string()
     }

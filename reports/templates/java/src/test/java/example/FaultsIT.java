@@ -13,6 +13,12 @@ class FaultsIT {
         assertHolds("campaign", "target/job.jar", "--input", "orders=orders.jsonl", "--seeds=20");
     }
 
+    @Test
+    void rowsAndStoryAreAsStored() throws Exception {
+        String snapshot = "--snapshot=src/test/snapshots";
+        assertHolds("run", "target/job.jar", "--input", "orders=orders.jsonl", snapshot);
+    }
+
     /** Fails with the report of Stormglass if the job is broken or cannot be judged. */
     private static void assertHolds(String... arguments) throws Exception {
         var builder = new ProcessBuilder(System.getProperty("stormglass", "stormglass"));

@@ -9,17 +9,15 @@ use stormglass_engine::identity_bugs::DELAY_CUT_SHORT;
 use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
 use stormglass_sim::time::{Instant, Span};
 
-use super::faults::injection_time;
-use super::setup::Setup;
-use super::topology_run::TopologyRun;
 use crate::metrics::{Baseline, FaultHistory, RecoveryMeasurement, Timeliness};
 use crate::outcome::{RecoveryFacts, RecoveryTime, RestartFacts};
-
-pub(super) mod branches;
+use crate::run::faults::injection_time;
+use crate::run::setup::Setup;
+use crate::run::topology_run::TopologyRun;
 
 /// Returns the time of the first fault, if the run is the same as one without faults until then.
 /// The baseline is then a branch of the run.
-pub(super) fn branch_time(setup: &Setup) -> Option<Instant> {
+pub(crate) fn branch_time(setup: &Setup) -> Option<Instant> {
     let is_one_job =
         setup.upstream.is_none() && setup.upgrade.is_none() && setup.submitted.is_empty();
     // A triggered fault has no time, and `None` is the minimum.
@@ -30,7 +28,7 @@ pub(super) fn branch_time(setup: &Setup) -> Option<Instant> {
 }
 
 /// Starts to record how timely outputs are. Without faults, that is the baseline.
-pub(super) fn track_timeliness(run: &mut TopologyRun) {
+pub(crate) fn track_timeliness(run: &mut TopologyRun) {
     let Setup { scenario, topology, bugs, .. } = &*run.cluster.setup;
     let mut timeliness = Timeliness::new(scenario, topology.components().len());
     timeliness.cuts_delays_short = bugs.contains(&DELAY_CUT_SHORT);
@@ -38,7 +36,7 @@ pub(super) fn track_timeliness(run: &mut TopologyRun) {
     run.recovery_measurement = RecoveryMeasurement::WithoutFaults;
 }
 
-pub(super) fn compare_with(run: &mut TopologyRun, baseline: Result<Baseline, UnknownRecovery>) {
+pub(crate) fn compare_with(run: &mut TopologyRun, baseline: Result<Baseline, UnknownRecovery>) {
     let timeliness = run.cluster.world.watcher_mut().metrics.timeliness.as_mut();
     run.recovery_measurement = match baseline {
         Ok(baseline) => {
@@ -57,12 +55,12 @@ fn timeliness(run: &TopologyRun) -> Option<&Timeliness> {
 }
 
 /// Lets the run continue before its baseline is known.
-pub(super) fn defer(run: &mut TopologyRun) {
+pub(crate) fn defer(run: &mut TopologyRun) {
     run.cluster.world.watcher_mut().metrics.timeliness.as_mut().expect("it is tracked").defer();
 }
 
 /// Whether the branch can wait any longer. One with other processes would have to replay them.
-pub(super) fn can_wait(run: &TopologyRun) -> bool {
+pub(crate) fn can_wait(run: &TopologyRun) -> bool {
     let mut components = run.cluster.setup.topology.components().iter();
     !components.any(|component| component.is_external || component.is_hosted())
         && !timeliness(run).is_some_and(Timeliness::has_deferred_too_much)
@@ -70,10 +68,10 @@ pub(super) fn can_wait(run: &TopologyRun) -> bool {
 
 /// Returns the times at which the branch may determine the recoveries of a run that has ended.
 /// There are none if the run gives a reason to doubt that the branch finishes without a restart.
-pub(super) fn horizons(run: &TopologyRun) -> Vec<Instant> {
+pub(crate) fn horizons(run: &TopologyRun) -> Vec<Instant> {
     let (restarts, faults) = (run.cluster.restarts(), run.faults.active_faults(&run.cluster));
     let is_healthy = run.progress.complete_at.is_some()
-        && run.suspected_overload().is_none()
+        && run.apparent_shortfall().is_none()
         && restarts.iter().all(|restart| restart.fault.is_some() || !restart.reason.is_failure());
     let ends = restarts.iter().map(RestartFacts::end).chain(faults.iter().map(|fault| fault.at));
     let Some(last) = ends.max().filter(|_| is_healthy) else { return Vec::new() };
@@ -85,7 +83,7 @@ pub(super) fn horizons(run: &TopologyRun) -> Vec<Instant> {
 
 /// Compares a run that has ended with its unfinished branch. Returns false, and changes nothing, if
 /// the rest of the branch could change a recovery.
-pub(super) fn compare_if_determined(run: &mut TopologyRun, branch: &TopologyRun) -> bool {
+pub(crate) fn compare_if_determined(run: &mut TopologyRun, branch: &TopologyRun) -> bool {
     let recovery = &branch.cluster.world.watcher().checkers.recovery;
     let partitions = (0..).map(Partition).zip(branch.cluster.setup.log.partitions.iter());
     let committed = partitions
@@ -105,7 +103,7 @@ pub(super) fn compare_if_determined(run: &mut TopologyRun, branch: &TopologyRun)
 }
 
 /// Switches off what a run does not need if only its timing is used.
-pub(super) fn keep_only_timing(TopologyRun { cluster, inspector, .. }: &mut TopologyRun) {
+pub(crate) fn keep_only_timing(TopologyRun { cluster, inspector, .. }: &mut TopologyRun) {
     // A hand-over needs the verdict on the old job.
     if cluster.setup.upgrade.is_some() {
         return;
@@ -123,13 +121,13 @@ pub(super) fn keep_only_timing(TopologyRun { cluster, inspector, .. }: &mut Topo
 }
 
 /// Takes the baseline that a finished run without faults has recorded.
-pub(super) fn take_baseline(run: &mut TopologyRun) -> Result<Baseline, UnknownRecovery> {
+pub(crate) fn take_baseline(run: &mut TopologyRun) -> Result<Baseline, UnknownRecovery> {
     if run.cluster.restarts().iter().any(|restart| restart.reason.is_failure()) {
         return Err(UnknownRecovery::BaselineRestarts);
     }
     if !run.progress.has_finished(&run.cluster)
         || run.cluster.setup.next_hand_over().is_some()
-        || run.suspected_overload().is_some_and(|overload| !overload.is_tolerable())
+        || run.apparent_shortfall().is_some_and(|shortfall| !shortfall.is_tolerable)
     {
         return Err(UnknownRecovery::BaselineUnfinished);
     }
@@ -138,7 +136,7 @@ pub(super) fn take_baseline(run: &mut TopologyRun) -> Result<Baseline, UnknownRe
     baseline.filter(Baseline::has_outputs).ok_or(UnknownRecovery::BaselineSilent)
 }
 
-pub(super) fn recoveries(
+pub(crate) fn recoveries(
     run: &TopologyRun,
     restarts: &[RestartFacts],
 ) -> (Vec<RecoveryFacts>, RecoveryTime) {
@@ -159,7 +157,7 @@ pub(super) fn recoveries(
 }
 
 /// Returns the time of an output that a fault has delayed outside of these recoveries.
-pub(super) fn uncovered_output(run: &TopologyRun, recoveries: &[RecoveryFacts]) -> Option<Instant> {
+pub(crate) fn uncovered_output(run: &TopologyRun, recoveries: &[RecoveryFacts]) -> Option<Instant> {
     let faults = run.faults.active_faults(&run.cluster);
     let first_fault_after = |time| Some(faults.iter().find(|fault| fault.until >= time)?.at);
     timeliness(run)?.uncovered_output(recoveries, first_fault_after)

@@ -9,6 +9,13 @@ use stormglass_flink_rules::unsimulated::{self, RowOrigin, UnsimulatedInput};
 use crate::scenario::{MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
 
 impl Scenario {
+    /// The name in `allow-hazards` that accepts a script which Flink does not start.
+    pub const FLINK_REFUSAL: &str = "flink-refusal";
+
+    fn refusal(&self) -> Option<String> {
+        self.origin.script()?.refusal(&self.allow_hazards)
+    }
+
     /// Whether the user accepts the hazard, input or unaudited sink with this name.
     pub fn allows(&self, name: &str) -> bool {
         self.allow_hazards.iter().any(|allowed| allowed == name)
@@ -80,10 +87,15 @@ impl Scenario {
         })
     }
 
-    /// Returns the sentence that says why the job is not judged, if an input is not allowed.
+    /// Returns the sentence that says why the job is not judged, if Flink would run another
+    /// job or none, and that is not allowed.
     pub fn unsimulated_reason(&self) -> Option<String> {
         let mut inputs = self.unsimulated();
         inputs.retain(|input| !self.allows(&input.name));
+        let name = Self::FLINK_REFUSAL;
+        if inputs.is_empty() && !self.allows(name) {
+            return Some(format!("{}; `--allow {name}` judges the job anyway", self.refusal()?));
+        }
         let first = self.describe_input(inputs.first()?);
         let names = Vec::from_iter(inputs.iter().map(|input| input.name.as_str()));
         let accepted = if names.len() == 1 { "it" } else { "these" };
@@ -108,6 +120,7 @@ impl Scenario {
             .into_iter()
             .chain(self.option_caveat())
             .chain(files)
+            .chain(self.refusal().map(|_| "Flink refuses the script".into()))
             .reduce(|a, b| format!("{a}; {b}"))
     }
 

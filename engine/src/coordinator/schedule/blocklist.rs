@@ -1,0 +1,103 @@
+//! Keeps tasks away from workers that send heartbeats, but cannot reach a process or their disk.
+//!
+//! A worker reports what it cannot reach. The leader then connects to that process itself, because
+//! moving tasks does not help if the process is down. A block expires, and each further block of
+//! the same link lasts twice as long.
+
+use alloc::vec::Vec;
+
+use stormglass_cluster::context::Cx;
+use stormglass_sim::node::{ConnId, MachineId, NodeId};
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::{Instant, Span};
+
+/// Number of confirmed reports that block a link. The first may be about a process that has just
+/// returned.
+const CONFIRMATIONS: u32 = 3;
+const FIRST_BLOCK: Span = Span::mins(1);
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Blocklist {
+    /// By the machines of the worker and of what it cannot reach.
+    links: SortedMap<(MachineId, MachineId), ReportedLink>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct ReportedLink {
+    /// Whether the link is needless once either of its ends has no tasks.
+    is_between_workers: bool,
+    /// The leader's own attempt to connect.
+    probe: Option<ConnId>,
+    confirmations: u32,
+    block_time: Span,
+    blocked_until: Option<Instant>,
+}
+
+impl Blocklist {
+    pub(crate) fn on_report(&mut self, from: NodeId, peer: NodeId, is_worker: bool, cx: &mut Cx) {
+        let link = self.links.entry((from.machine, peer.machine)).or_default();
+        link.is_between_workers = is_worker && from.machine != peer.machine;
+        link.probe.get_or_insert_with(|| cx.connect(peer));
+    }
+
+    pub(crate) fn probes(&self) -> impl Iterator<Item = ConnId> {
+        self.links.values().filter_map(|link| link.probe)
+    }
+
+    /// Handles the end of an attempt to connect. Other connections are ignored.
+    pub(crate) fn on_probe_ended(&mut self, conn: ConnId, has_opened: bool, now: Instant) {
+        let Some(link) = self.links.values_mut().find(|link| link.probe == Some(conn)) else {
+            return;
+        };
+        link.probe = None;
+        link.confirmations = if has_opened { link.confirmations + 1 } else { 0 };
+        if link.confirmations >= CONFIRMATIONS {
+            if link.blocked_until.is_none() {
+                link.block_time = FIRST_BLOCK.max(link.block_time * 2);
+            }
+            link.blocked_until = Some(now + link.block_time);
+        }
+    }
+
+    /// Ends the blocks whose time is over, and returns whether there were any.
+    pub(crate) fn expire(&mut self, now: Instant) -> bool {
+        let mut has_expired = false;
+        for link in self.links.values_mut() {
+            has_expired |= link.blocked_until.take_if(|until| *until <= now).is_some();
+        }
+        has_expired
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.links.values().all(|link| link.blocked_until.is_none())
+    }
+
+    /// Whether a worker lacks a service or its disk.
+    pub(crate) fn is_cut_off(&self, worker: NodeId) -> bool {
+        self.links.iter().any(|((from, _), link)| {
+            *from == worker.machine && link.blocked_until.is_some() && !link.is_between_workers
+        })
+    }
+
+    /// Returns workers that need no blocked link, in their order. At least one remains.
+    pub(crate) fn allowed(&self, workers: &[NodeId]) -> Vec<NodeId> {
+        let mut allowed = workers.to_vec();
+        if !workers.iter().all(|worker| self.is_cut_off(*worker)) {
+            allowed.retain(|worker| !self.is_cut_off(*worker));
+        }
+        loop {
+            let is_used = |machine| allowed.iter().any(|worker| worker.machine == machine);
+            let mut blocked_links = SortedMap::<MachineId, u32>::new();
+            for (&(from, to), link) in self.links.iter() {
+                if link.blocked_until.is_some() && from != to && is_used(from) && is_used(to) {
+                    *blocked_links.entry(from).or_default() += 1;
+                    *blocked_links.entry(to).or_default() += 1;
+                }
+            }
+            let Some((worst, _)) = blocked_links.into_iter().max_by_key(|(_, links)| *links) else {
+                return allowed;
+            };
+            allowed.retain(|worker| worker.machine != worst);
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The words for the end of the tested path.
+
+use stormglass_scenarios::outcome::assumptions::Assumed;
+
+use super::Report;
+use super::script_notes::NoteKind;
+use crate::text::words::{plural, unless_empty};
+
+const MAX_NAMES: usize = 2;
+
+fn list(names: &[&str], noun: &str) -> String {
+    if names.len() > MAX_NAMES { plural(names.len() as u64, noun) } else { names.join(" and ") }
+}
+
+impl Report<'_> {
+    /// Returns the claim of a run that holds, if no sink has got a row.
+    pub(super) fn claim_without_rows(&self) -> Option<String> {
+        self.outcome.assumptions.iter().find(|it| matches!(it, Assumed::NoRows { .. }))?;
+        let (guarantee, records) =
+            (self.scenario.guarantee, plural(self.outcome.flow.records, "record"));
+        let claim =
+            format!("but {guarantee} is untested, because no sink got a row from {records}");
+        Some([vec![claim], self.untested_parts(), self.caveats()].concat().join("; "))
+    }
+
+    /// Returns the words that follow the guarantee, such as " only up to the input of ledger".
+    pub(super) fn scope_of_guarantee(&self) -> String {
+        let (mut sources, mut sinks, mut conditions) = (Vec::new(), Vec::new(), Vec::new());
+        for assumed in &self.outcome.assumptions {
+            match assumed {
+                Assumed::Source { source } => sources.push(source.as_str()),
+                Assumed::Sink { sink, .. } => sinks.push(sink.as_str()),
+                Assumed::Setting { condition } => conditions.push(condition.as_str()),
+                Assumed::EndOfInput { .. } | Assumed::NoRows { .. } => {}
+            }
+        }
+        let limits = unless_empty(" from the output of ", &list(&sources, "source"), "")
+            + &unless_empty(" up to the input of ", &list(&sinks, "sink"), "")
+            + &unless_empty(" if ", &conditions.join(" and "), "");
+        unless_empty(" only", &limits, "")
+    }
+
+    /// Describes the assumptions that the first line does not state in full.
+    pub(super) fn assumption_notes(&self) -> Vec<(NoteKind, String)> {
+        let mut notes = Vec::new();
+        for assumed in self.outcome.assumptions.iter().filter(|_| self.outcome.findings.is_empty())
+        {
+            let kind = match assumed {
+                Assumed::Sink { reason: Some(_), .. } | Assumed::NoRows { .. } => NoteKind::Limit,
+                Assumed::EndOfInput { .. } => NoteKind::StandIn,
+                _ => continue,
+            };
+            notes.push((kind, self.names().assumption(assumed).1));
+        }
+        notes
+    }
+
+    /// Returns the clauses of the first line on the other parts that were not tested.
+    pub(super) fn untested_parts(&self) -> Vec<String> {
+        let mut clauses = Vec::from_iter(self.scenario.input_caveat());
+        for assumed in &self.outcome.assumptions {
+            if let Assumed::EndOfInput { sink, rows, all } = assumed
+                && rows == all
+            {
+                clauses.push(format!("{sink} has rows only because the sample ends"));
+            }
+        }
+        clauses
+    }
+}

@@ -1,0 +1,70 @@
+//! A job that stands still is overloaded, with a remedy that works, or it breaks `progress`.
+
+use super::flat;
+use crate::program::Folder;
+
+/// Runs a job of `tests/cases/progress`, and returns its report on one line.
+fn run(name: &str, options: &str) -> String {
+    let path = format!("{}/../tests/cases/progress/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+    let folder = Folder::new(name);
+    folder.write("job.toml", &std::fs::read_to_string(path).unwrap());
+    flat(&folder.shell(&format!("stormglass run job.toml {options}")).out)
+}
+
+fn assert_remedy(name: &str, options: &str, key: &str) {
+    let report = run(name, options);
+    let (verdict, rest) = report.split_once("it finishes with `").expect(&report);
+    let (remedy, _) = rest.split_once('`').unwrap();
+    assert!(verdict.starts_with("not judged") && remedy.contains(key), "{report}");
+    let cured = run(name, &format!("{options} {remedy}"));
+    assert!(cured.starts_with("holds"), "{cured}");
+}
+
+fn assert_stuck(name: &str, options: &str, words: &str) {
+    let report = run(name, options);
+    assert!(report.starts_with("broken") && report.contains(words), "{report}");
+}
+
+#[test]
+#[ignore = "slow: hours of virtual time"]
+fn barriers_behind_a_backlog_need_to_overtake() {
+    assert_remedy("slow-barriers", "", "checkpoint.alignment=unaligned");
+}
+
+#[test]
+#[ignore = "slow: many rebalances"]
+fn a_loop_of_rebalances_needs_a_longer_poll_interval() {
+    assert_remedy("rebalance-loop", "", "services.events.group.max-poll-interval");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn replays_that_cause_replays_need_a_longer_timeout() {
+    let folder = Folder::new("replays-feed-a-join");
+    let case = include_str!("../../../../tests/cases/progress/replays-feed-a-join.case.json");
+    folder.write("job.case.json", case);
+    let report = flat(&folder.shell("stormglass replay job.case.json").out);
+    assert!(report.contains("it finishes with `--set acking.message-timeout=30s`"), "{report}");
+}
+
+#[test]
+fn a_failure_without_a_fault_is_overload_only_if_its_work_ends() {
+    assert_remedy("burst", "", "checkpoint.timeout");
+    let throttled = "--set store.objects.requests=2/s --set checkpoint.timeout=10s";
+    assert_stuck("burst", &format!("{throttled} --bug refused-request-forgotten"), "progress");
+}
+
+#[test]
+#[ignore = "slow: jobs that do not finish"]
+fn aligned_watermarks_that_wait_for_a_silent_partition_are_named() {
+    assert_stuck("held-by-alignment", "--seed 296", "aligns watermarks");
+    assert_stuck("held-without-checkpoints", "--seed 9761766", "aligns watermarks");
+    assert_stuck("standby-of-an-aligned-source", "--seed 3002997", "aligns watermarks");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn work_on_a_saturated_disk_may_outlast_the_lull() {
+    let report = run("saturated-disk-with-active-replication", "--seed 23874");
+    assert!(report.starts_with("holds"), "{report}");
+}

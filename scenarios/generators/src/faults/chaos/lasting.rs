@@ -1,0 +1,100 @@
+//! Faults that never heal, outside of a healthy core (the liveness mode of TigerBeetle's VOPR).
+//!
+//! The core has half of the workers' machines, a quorum of coordinators, the stores that reads and
+//! writes need, all external systems, and the links between all these.
+
+use stormglass_format::plan::{Plan, PlannedFault};
+use stormglass_format::scenario::{
+    Action, ActionSpec, Among, FOREVER, FaultSpec, Operation, Role, Scenario, Shape, Target, Time,
+    Ways,
+};
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Between;
+
+use crate::faults::fault::draw_fault;
+use crate::faults::keyed_rng::KeyedRng;
+
+/// Returns `count` faults, or none if nothing can be spared. `plan` has all other faults.
+pub(super) fn faults(
+    scenario: &Scenario,
+    plan: &Plan,
+    rng: &KeyedRng,
+    count: u32,
+    is_fail_stop: bool,
+    duration: Span,
+) -> Vec<PlannedFault> {
+    if plan.permanent_faults() > 0 {
+        return Vec::new();
+    }
+    let groups = [Among::Workers, Among::Coordinators, Among::Stores];
+    let outsiders = groups.map(|group| outside_core(scenario, plan, group, rng)).concat();
+    let draw = |number: u32| {
+        let rng = rng.child(number.into());
+        let (group, target) = rng.choose("outsider", &outsiders)?;
+        let actions = actions(scenario, *group, is_fail_stop).into_iter();
+        let specs = actions.map(|action| FaultSpec::once(Time::Storm, action, target.clone()));
+        let specs = Vec::from_iter(specs.filter(|spec| scenario.accepts_fault(spec)));
+        Some(draw_fault(scenario, rng.choose("action", &specs)?, &rng, duration))
+    };
+    (0..count).filter_map(draw).collect()
+}
+
+/// Draws the machines of a group that the job can do without, and returns a process of each.
+fn outside_core(
+    scenario: &Scenario,
+    plan: &Plan,
+    group: Among,
+    rng: &KeyedRng,
+) -> Vec<(Among, Target)> {
+    let role = group.role().filter(|_| group != Among::Workers).unwrap_or(Role::Worker);
+    let machines = scenario.cluster.machine_count(role);
+    let is_member_change = |operation: &Operation| match operation {
+        Operation::Leave { .. } | Operation::Join { .. } => role == Role::Worker,
+        Operation::Coordinators { .. } => role == Role::Coordinator,
+        _ => false,
+    };
+    let destroys_copy = |fault: &PlannedFault| {
+        fault.action.destroys() && fault.target.role().is_none_or(|other| other == role)
+    };
+    let needed = match role {
+        _ if plan.operations.iter().any(|planned| is_member_change(&planned.operation)) => machines,
+        _ if scenario.stores_input_on(role) => machines,
+        Role::Worker => machines.div_ceil(2),
+        _ if plan.faults.iter().any(destroys_copy) => machines,
+        Role::Store => scenario.store.needed(machines as usize) as u32,
+        _ => machines / 2 + 1,
+    };
+    let first: u32 = rng.sample(role.name(), &Between { min: 1, max: machines });
+    let per_machine = scenario.cluster.members(role) / machines;
+    let process = |index: u32| Target::Member(role, (first + index) % machines * per_machine + 1);
+    (needed..machines).map(|index| (group, process(index))).collect()
+}
+
+fn actions(scenario: &Scenario, among: Among, is_fail_stop: bool) -> Vec<ActionSpec> {
+    let lasting = Between::just(FOREVER);
+    let mut actions: Vec<ActionSpec> = vec![
+        Action::Crash { down: Some(lasting) },
+        Action::CrashMachine { down: lasting, leaves: None },
+        Action::Pause { lasting },
+        Action::Isolate { lasting, ways: Ways::Both },
+    ];
+    if is_fail_stop {
+        return actions;
+    }
+    actions.extend([
+        Action::Isolate { lasting, ways: Ways::In },
+        Action::Isolate { lasting, ways: Ways::Out },
+        Action::Partition { shape: Shape::Isolate, among, lasting, deal: Between::just(0) },
+        Action::StallDisk { lasting },
+    ]);
+    // The budget lets no coordinator forget its vote.
+    if among != Among::Coordinators {
+        actions.push(Action::LoseDisk { lasting });
+    }
+    for to in scenario.cluster.roles().into_iter().map(Target::Any) {
+        for symmetric in [true, false] {
+            actions.push(Action::Cut { to: to.clone(), lasting, symmetric });
+        }
+    }
+    actions
+}

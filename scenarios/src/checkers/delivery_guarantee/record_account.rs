@@ -1,0 +1,74 @@
+//! Sorts the input records by their fates. A record is followed to the first keyed bolts and sinks
+//! on its way: behind these, tuples carry the results of many records.
+
+use std::collections::BTreeSet;
+
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::topology::{Component, Grouping, Topology};
+use stormglass_reference::dataflow::Dataflow;
+
+use super::mechanism::RecoveryChecker;
+use crate::outcome::fates::RecordAccount;
+
+/// Returns the keyed bolts and sinks that a partition reaches through no other keyed bolt. Each
+/// comes with whether it gets the tuples as broadcasts, which update no key.
+fn first_receivers(topology: &Topology, partition: Partition) -> Vec<(&Component, bool)> {
+    let (mut senders, mut receivers) = (Vec::new(), Vec::new());
+    for component in topology.in_order() {
+        let mut inputs = component.inputs.iter();
+        let input =
+            inputs.find(|it| senders.contains(&it.from) && !topology.is_watermark_input(it));
+        match input {
+            Some(_) if component.is_sink() => receivers.push((component, false)),
+            Some(input) if component.is_keyed() => {
+                receivers.push((component, matches!(input.grouping, Grouping::All)));
+            }
+            None if !component.partitions.contains(&partition.0) => {}
+            _ => senders.push(component.id),
+        }
+    }
+    receivers
+}
+
+impl RecordAccount {
+    /// Adds the records of a partition before `end`. Rules have dropped those in `lost`.
+    pub(crate) fn add_partition(
+        &mut self,
+        dataflow: &Dataflow,
+        recovery: &dyn RecoveryChecker,
+        end: Root,
+        lost: &BTreeSet<Root>,
+    ) {
+        let (partition, words) = (end.partition(), end.offset().div_ceil(64) as usize);
+        let (mut used, mut filtered) = (vec![0; words], vec![u64::MAX; words]);
+        let mut excused = vec![0; words];
+        for (receiver, is_broadcast) in first_receivers(&dataflow.topology, partition) {
+            let (effects, mut ended) = (recovery.effects(receiver.id), vec![0; words]);
+            effects.applied.iter().for_each(|tuples| tuples.add_to(partition, &mut used));
+            effects.exempt.add_to(partition, if is_broadcast { &mut used } else { &mut ended });
+            effects.earlier.iter().for_each(|records| records.add_to(partition, &mut excused));
+            filtered.iter_mut().zip(ended).for_each(|(everywhere, here)| *everywhere &= here);
+        }
+        let invisible = recovery.lost_transactions();
+        let outputs = invisible.iter().flat_map(|transaction| transaction.outputs);
+        let invisible = BTreeSet::from_iter(outputs.map(|(root, ..)| *root));
+        let has_finished = recovery.has_finished() && recovery.pending().is_none();
+        let has_lost_outputs = recovery.has_lost_outputs();
+        self.total += end.offset();
+        for offset in 0..end.offset() {
+            let root = Root::new(partition, offset);
+            let is_in = |bitmap: &[u64]| bitmap[(offset / 64) as usize] >> (offset % 64) & 1 == 1;
+            if lost.contains(&root) || has_lost_outputs && invisible.contains(&root) {
+                self.lost += 1;
+            } else if invisible.contains(&root) {
+                self.pending += 1;
+            } else if is_in(&used) || is_in(&excused) && !is_in(&filtered) {
+                self.used += 1;
+            } else if is_in(&filtered) {
+                self.filtered += 1;
+            } else if !has_finished {
+                self.pending += 1;
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The part of a cluster that lasting faults have left. The job must finish if that has a worker
+//! and a coordinator that reach each other and all that they need.
+
+use stormglass_format::budget::{LossProof, Name, quorum};
+use stormglass_format::scenario::{Profile, Role};
+use stormglass_sim::fault::Fault;
+use stormglass_sim::node::NodeId;
+use stormglass_verdict::checks::Warning;
+
+use crate::run::cluster::SimulatedCluster;
+use crate::run::faults::FaultInjector;
+
+/// Whether no lasting fault keeps two processes from working together.
+fn are_connected(faults: &FaultInjector, one: NodeId, other: NodeId) -> bool {
+    !faults.permanent().any(|fault| match fault {
+        Fault::Crash { node } | Fault::Pause { node, .. } => [one, other].contains(node),
+        Fault::CrashMachine { machine }
+        | Fault::StallDisk { machine, .. }
+        | Fault::LoseDisk { machine, .. } => [one.machine, other.machine].contains(machine),
+        Fault::Cut { links, .. } => {
+            links.covers(one.machine, other.machine) || links.covers(other.machine, one.machine)
+        }
+        _ => false,
+    })
+}
+
+/// Returns the workers that belong to a healthy core, or the name of a part that no core has.
+fn core_workers(cluster: &SimulatedCluster, faults: &FaultInjector) -> Result<Vec<NodeId>, Name> {
+    let (layout, setup) = (&cluster.layout, &cluster.setup);
+    let coordinators = layout.nodes(Role::Coordinator);
+    let (mut leaders, mut workers) = (coordinators.clone(), layout.nodes(Role::Worker));
+    let require = |users: &mut Vec<NodeId>, part: &str, nodes: &[NodeId], needed: usize| {
+        users.retain(|user| {
+            nodes.iter().filter(|node| are_connected(faults, *user, **node)).count() >= needed
+        });
+        if users.is_empty() { Err(Name(part.to_string())) } else { Ok(()) }
+    };
+    require(&mut leaders, Role::Coordinator.name(), &coordinators, quorum(coordinators.len()))?;
+    require(&mut workers, Role::Worker.name(), &leaders, 1)?;
+    let stores = layout.nodes(Role::Store);
+    for users in [&mut leaders, &mut workers] {
+        require(users, Role::Store.name(), &stores, setup.scenario.store.needed(stores.len()))?;
+    }
+    for service in setup.topology.services() {
+        let nodes = layout.service_nodes(&service.name);
+        require(&mut leaders, &service.name, &nodes, usize::from(service.is_fenced))?;
+        require(&mut workers, &service.name, &nodes, quorum(nodes.len()).min(nodes.len()))?;
+    }
+    require(&mut workers, Role::Worker.name(), &leaders, 1)?;
+    Ok(workers)
+}
+
+/// Returns a proof if lasting faults have left no healthy core.
+pub(super) fn loss_proof(cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<LossProof> {
+    if !faults.has_permanent() {
+        return None;
+    }
+    core_workers(cluster, faults).err().map(|part| LossProof::Core { part })
+}
+
+/// Warns if the real engine of the job's profile stalls, although there is a healthy core.
+pub(crate) fn real_engine_warning(
+    cluster: &SimulatedCluster,
+    faults: &FaultInjector,
+    is_complete: bool,
+) -> Option<Warning> {
+    if !faults.has_permanent() {
+        return None;
+    }
+    let left = core_workers(cluster, faults).ok()?.len() as u64;
+    let settings = &cluster.setup.scenario.cluster;
+    let tasks = cluster.setup.topology.components().iter().map(|component| component.parallelism);
+    let planned = settings.members(Role::Worker).saturating_sub(settings.spares.into());
+    let needed = u64::from(planned.min(tasks.max()?.into()));
+    let is_partial = |fault: &Fault| matches!(fault, Fault::Cut { .. } | Fault::StallDisk { .. });
+    let is_stuck = !is_complete && faults.permanent().any(is_partial);
+    match settings.profile {
+        Profile::Storm if is_stuck => Some(Warning::StormKeepsWorker { left }),
+        Profile::Flink if is_stuck => Some(Warning::FlinkKeepsWorker { left }),
+        Profile::Flink if left < needed => Some(Warning::FlinkLacksSlots { left, needed }),
+        _ => None,
+    }
+}

@@ -1,0 +1,155 @@
+//! Twins: the plainer runs that the shortcuts of a run must equal, if the scenario asks for them.
+//!
+//! | shortcut | twin | equal in |
+//! | --- | --- | --- |
+//! | skipped time | a copy that simulates it | the time of the last step or row before each skip |
+//! | checksums, sampled audit and plan | the seed with all rows and keys | digest and verdict |
+//! | the branch without faults | the job without faults from its start | digest |
+//!
+//! The twin of an operation needs no cluster: the references evaluate its
+//! [`TwinInput`](stormglass_format::scenario::TwinInput).
+//!
+//! Other second runs may differ, and so measure a cause: the `baseline` and its `branches` have no
+//! faults, the trial of `overload` is faster, and [`results_without_expiry`] keeps all state.
+
+use std::sync::Arc;
+
+use stormglass_format::scenario::AuditScope;
+use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{Finding, Subject};
+
+use super::Run;
+use super::setup::{RecordOptions, Setup};
+use crate::outcome::results::ResultFacts;
+
+pub(super) mod baseline;
+pub(super) mod branches;
+mod overload;
+mod shortfall;
+
+/// Time for which a branch runs before its digest is compared.
+const BRANCH_TRIAL: Span = Span::secs(1);
+
+impl Run {
+    /// Returns the setup from which twins start. Rehearsals and copies have none.
+    fn origin_of_twins(&self) -> Option<&Setup> {
+        self.origin.as_deref().filter(|origin| origin.scenario.twins)
+    }
+
+    /// Returns a copy of the run of which only the timing is used.
+    fn unjudged_copy(&mut self) -> Run {
+        let observer = self.observer_mut();
+        let (trace, rows) = (observer.trace.take(), observer.rows.take());
+        let mut copy =
+            Run { origin: None, baseline_at: None, branch: None, unskipped: None, ..self.clone() };
+        let observer = self.observer_mut();
+        (observer.trace, observer.rows) = (trace, rows);
+        Arc::make_mut(&mut copy.first.cluster.setup).fail_fast = false;
+        baseline::keep_only_timing(&mut copy.first);
+        copy
+    }
+
+    /// Branches off before the first fault, for the recovery time and for its own twin.
+    pub(super) fn branch_without_faults(&mut self) {
+        let mut branch = self.unjudged_copy();
+        branch.first.faults.cancel_from(self.now());
+        self.check_branch(&branch);
+        if self.observer().metrics.timeliness.is_some() {
+            self.branch = Some(Arc::new(branch));
+            baseline::defer(&mut self.first);
+        }
+    }
+
+    fn check_branch(&mut self, branch: &Run) {
+        let Some(origin) = self.origin_of_twins() else { return };
+        let mut twin = Run::start(origin.clone().without_faults());
+        baseline::keep_only_timing(&mut twin.first);
+        let (mut branch, until) = (branch.clone(), self.now() + BRANCH_TRIAL);
+        // Skips end before planned faults, so only runs without any have the same events.
+        let simulate = |run: &mut Run| run.advance(until) && run.first.quiet.facts.is_empty();
+        if simulate(&mut branch) && simulate(&mut twin) {
+            let finding = Finding::BranchDiffers { branched: self.now().since(Instant::ZERO) };
+            self.on_twin_compared(branch.digest() == twin.digest(), finding);
+        }
+    }
+
+    /// Compares the run with a twin that has not skipped, before the run skips until `end`.
+    pub(super) fn check_skip(&mut self, end: Instant) {
+        // A copy must not leave the rehearsal of an upstream job, or meet losses that skips omit.
+        let has_twin = self.origin_of_twins().is_some_and(|origin| origin.upstream.is_none())
+            && !self.first.quiet.facts.omits_lost_heartbeats;
+        if !has_twin {
+            return;
+        }
+        // Random delays decide a recovery, so each disturbance is followed by a new twin.
+        let disturbances =
+            |run: &Run| (run.first.faults.healed_at, run.observer().activity.disturbed_at);
+        let kept = self.unskipped.take().filter(|twin| disturbances(twin) == disturbances(self));
+        let mut twin = kept.map_or_else(|| self.copy_without_skips(), Arc::unwrap_or_clone);
+        let shift = self.first.quiet.max_shift(&self.first.cluster.setup.scenario);
+        let stepped_at = self.observer().activity.stepped_at;
+        if stepped_at + shift * 2 <= end && twin.advance(end - shift) {
+            let other = twin.observer().activity.stepped_at;
+            let is_equal = stepped_at.max(other) <= stepped_at.min(other) + shift;
+            let [until, worked, twin_worked] =
+                [end, stepped_at, other].map(|at| at.since(Instant::ZERO));
+            self.on_twin_compared(is_equal, Finding::SkipDiffers { until, worked, twin_worked });
+        }
+        self.unskipped = Some(Arc::new(twin));
+    }
+
+    fn copy_without_skips(&mut self) -> Run {
+        let mut copy = self.unjudged_copy();
+        copy.first.quiet.is_on = false;
+        // Skipped time has no rare events.
+        for event in &self.first.cluster.setup.plan.rare_events {
+            copy.first.cluster.world.enable_rare_event(*event, 0);
+        }
+        copy
+    }
+
+    fn on_twin_compared(&mut self, is_equal: bool, finding: Finding) {
+        self.has_met_twin = true;
+        if !is_equal {
+            self.observer_mut().checkers.report(Subject::Cluster, finding);
+        }
+    }
+
+    /// Returns the same run with whole tables: as the twin of one that has checked samples, or
+    /// because a wrong checksum does not tell which rows differ.
+    pub(super) fn unsampled(&self) -> Option<Setup> {
+        let is_twin = self.origin_of_twins().is_some_and(|origin| {
+            origin.uses_checksums() || !origin.scenario.audits_all(origin.log.len())
+        });
+        let origin = self
+            .origin
+            .as_deref()
+            .filter(|_| is_twin || self.observer().checkers.needs_tables())?;
+        let mut setup = Setup { fail_fast: self.first.cluster.setup.fail_fast, ..origin.clone() };
+        setup.record.tables = true;
+        if is_twin {
+            Arc::make_mut(&mut setup.scenario).audit = AuditScope::All;
+        }
+        Some(setup)
+    }
+}
+
+/// Runs a SQL job again with state that does not expire, to find the rows that expiry changes.
+pub(super) fn results_without_expiry(origin: Setup) -> Option<Vec<ResultFacts>> {
+    let mut setup = Setup { record: RecordOptions::default(), fail_fast: false, ..origin };
+    if let Some(hosted) = &JobOracle::of(&setup.topology)?.hosted {
+        setup.lasting_job = Some(hosted.without_expiry().ok()??);
+        return Some(setup.run().results);
+    }
+    let deployed = setup.upgrade.iter_mut().flat_map(|life| &mut life.topologies);
+    for topology in deployed.chain([&mut setup.topology]) {
+        let lasting = JobOracle::of(topology).map(|oracle| oracle.without_expiry(topology));
+        if let Some(lasting) = lasting {
+            *topology = Arc::new(lasting);
+        }
+    }
+    setup.record.tables = true;
+    Arc::make_mut(&mut setup.scenario).audit = AuditScope::All;
+    Some(Run::start(setup).finish().results)
+}

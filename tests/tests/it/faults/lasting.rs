@@ -1,0 +1,156 @@
+//! Faults that never heal: the job finishes on the healthy core, or the report says why not.
+
+use std::sync::Arc;
+
+use stormglass_format::budget::{LossProof, Name};
+use stormglass_format::plan::Plan;
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_studies::campaign::Next;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::shrink::{ShrinkBudget, shrink};
+use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_topologies::Registry;
+use stormglass_verdict::checks::Warning;
+use stormglass_verdict::finding::Invariant;
+
+const JOB: &str = "name = 'lasting'
+topology.name = 'word-count'
+input = { rate = '5/s', words = { count = 100, vocabulary = 30 } }
+cluster.workers = 3";
+const REPLICATED: [&str; 2] = ["cluster.stores=3", "store.replication=2"];
+const BAD_LINK: &str =
+    "cut = { from = 'worker-1', to = 'worker-2', symmetric = false, for = 'forever' }";
+const NO_STORE: &str = "cut = { from = 'worker-1', to = 'store', for = 'forever' }";
+
+fn job(settings: &[&str]) -> Arc<Scenario> {
+    let scenario = Scenario::parse_with(JOB, "lasting.toml", settings);
+    Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")))
+}
+
+fn run(action: &str, settings: &[&str]) -> RunOutcome {
+    let fault = format!("fault=[{{ at = '8s', {action} }}]");
+    setup(&job(&[&[fault.as_str(), "phases.storm=1%..90%"], settings].concat()), 0).run()
+}
+
+#[test]
+fn a_run_does_not_wait_for_a_fault_that_lasts() {
+    let outcome = run("crash-machine = { who = 'worker-1', down = 'forever' }", &[]);
+    assert_holds(&outcome);
+    assert!(outcome.ended < Instant::ZERO + Span::secs(40), "{}", outcome.ended);
+    assert_eq!(outcome.plan.faults[0].action.words(), "crash-machine, down forever");
+    let json = outcome.plan.to_json();
+    assert!(json.contains("\"forever\""), "{json}");
+    assert_eq!(Plan::from_json(&json, "plan.json").unwrap(), outcome.plan);
+}
+
+#[test]
+fn only_some_faults_can_last() {
+    let fault = "fault=[{ at = '8s', clog = { who = 'worker', for = 'forever' } }]";
+    let problem = Scenario::parse_with(JOB, "lasting.toml", &[fault]).unwrap_err().to_string();
+    assert!(problem.contains("faults that can last are crash, "), "{problem}");
+}
+
+#[test]
+fn another_repair_does_not_end_a_lasting_crash() {
+    for other in ["crash-machine", "power-loss"] {
+        let faults = format!(
+            "fault=[{{ at = '8s', {other} = {{ who = 'store', down = '2s' }} }}, \
+             {{ at = '9s', crash-machine = {{ who = 'store', down = 'forever' }} }}]"
+        );
+        let outcome = setup(&job(&[&faults]), 0).run();
+        let proofs = &outcome.unjudged().expect("the only store is down").proofs;
+        assert_eq!(proofs[..], [LossProof::Core { part: Name("store".into()) }]);
+    }
+}
+
+#[test]
+fn a_bad_link_is_tried_ever_more_rarely() {
+    let outcome = run(BAD_LINK, &["input.rate=1/s", "input.words.count=600"]);
+    assert_holds(&outcome);
+    assert!((4..=12).contains(&outcome.restarts.len()), "{:#?}", outcome.restarts);
+}
+
+#[test]
+fn tasks_leave_a_worker_that_lacks_a_service_or_its_disk() {
+    assert_holds(&run(NO_STORE, &["cluster.spares=1"]));
+    assert_holds(&run("cut = { from = 'worker-of:words', to = 'broker', for = 'forever' }", &[]));
+    let stall = "stall-disk = { who = 'worker-of:count', for = 'forever' }";
+    assert_holds(&run(stall, &["state.backend=embedded"]));
+}
+
+#[test]
+fn a_store_that_is_down_costs_no_restart() {
+    let outcome = run("crash-machine = { who = 'store', down = '50s' }", &[]);
+    assert_holds(&outcome);
+    assert!(outcome.restarts.is_empty(), "{:#?}", outcome.restarts);
+}
+
+#[test]
+fn reads_and_writes_avoid_a_silent_store() {
+    for action in [
+        "pause = { who = 'store-1', for = 'forever' }",
+        "stall-disk = { who = 'store-1', for = 'forever' }",
+        "cut = { from = 'store-1', to = 'store-2', for = 'forever' }",
+    ] {
+        let faults =
+            format!("fault=[{{ at = '8s', {action} }}, {{ at = '9s', crash.who = 'worker' }}]");
+        assert_holds(&setup(&job(&[REPLICATED[0], REPLICATED[1], &faults]), 0).run());
+    }
+}
+
+#[test]
+fn a_leader_that_cannot_fence_passes_leadership_on() {
+    let faults = "fault=[{ at = '8s', cut = { from = 'leader', to = 'store', for = 'forever' } }, \
+                  { at = '9s', crash.who = 'worker' }]";
+    assert_holds(&setup(&job(&["cluster.coordinators=3", faults]), 0).run());
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn a_job_stalls_where_its_real_engine_does() {
+    let flink = run(NO_STORE, &["cluster.profile=flink"]);
+    assert!(flink.warnings.contains(&Warning::FlinkKeepsWorker { left: 2 }), "{flink:#?}");
+    let fault =
+        format!("fault=[{{ at = '8s', {NO_STORE} }}, {{ at = '5s', crash.who = 'worker' }}]");
+    let scenario = job(&["cluster.profile=storm", &fault]);
+    let storm = setup(&scenario, 0).run();
+    assert_eq!(storm.violations()[0].invariant(), Invariant::Progress);
+    assert!(storm.warnings.contains(&Warning::StormKeepsWorker { left: 2 }));
+    let (case, budget) =
+        (Case::new(&scenario, &storm).unwrap(), ShrinkBudget { runs: 12, jobs: 1 });
+    let shrunk =
+        shrink(&case, &Registry::default(), &catalog::file, budget, &mut |_| Next::Continue);
+    let plan = shrunk.unwrap().case.setup(&Registry::default(), &catalog::file).unwrap().plan;
+    assert_eq!((plan.faults.len(), plan.permanent_faults()), (1, 1));
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn chaos_leaves_a_core_that_finishes_the_job() {
+    let chaos = "chaos=[{ lasting.faults = 4 }]";
+    let scenario = job(&[REPLICATED[0], REPLICATED[1], "cluster.coordinators=3", chaos]);
+    for seed in 0..12 {
+        let outcome = setup(&scenario, seed).run();
+        assert_eq!(outcome.plan.permanent_faults(), 4);
+        assert_holds(&outcome);
+    }
+}
+
+#[test]
+fn assignments_do_not_put_off_the_message_timeout() {
+    let settings = [
+        "recovery=acking",
+        "guarantee=at-least-once",
+        "topology.parallelism={ words = 1, count = 2, publish = 1 }",
+        "input.words.count=1500",
+        "cluster={ workers = 6, spares = 2 }",
+        "fault=[{ at = '60s', every = '25s', times = 8, \
+         crash-machine = { who = 'worker-of:publish', down = '10s' } }]",
+        // A record can be dropped twice.
+        "thresholds=['latency.max < 135s']",
+    ];
+    assert_holds(&setup(&job(&settings), 0).run());
+}
