@@ -132,7 +132,7 @@ pub struct TopicState {
 }
 
 /// Bytes of changes that travel ahead of their transaction. One large message would occupy a link
-/// for so long that heartbeats time out.
+/// until heartbeats time out.
 #[derive(Debug, Encode)]
 pub struct ChangePacket(u64);
 
