@@ -31,6 +31,7 @@ use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::read_retry::{RereadResult, SuspectRead};
 use stormglass_cluster::services::replies::Replies;
+use stormglass_cluster::store_client::forward_ping;
 use stormglass_cluster::store_client::pipeline::{Upload, packet_count, slice_packet};
 use stormglass_sim::node::{
     ConnId, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane, NodeId,
@@ -146,6 +147,11 @@ impl Store {
                 Message::DeleteBlock { id } => {
                     cx.disk(MAIN, DiskOp::Remove { file: path_of(id) });
                     self.freeing.insert(cx.disk(MAIN, DiskOp::SyncDir), (from, id));
+                }
+                Message::StorePing(ping) => {
+                    if !cx.disk_hangs() || cx.bug(bugs::PING_HIDES_DISK) {
+                        forward_ping(Arc::unwrap_or_clone(ping), cx);
+                    }
                 }
                 not_to!(store_socket) => {}
             },

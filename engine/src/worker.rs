@@ -361,6 +361,11 @@ impl Worker {
                     });
                 }
                 Message::Service(reply) => self.on_reply(from, &reply, cx),
+                Message::StorePing(ping) => {
+                    for region in &mut self.regions {
+                        region.links.stores.on_ping_returned(&ping);
+                    }
+                }
                 not_to!(worker_socket) => {}
             },
             Event::Received { conn, peer, message: Message::Frame { lane, bytes } } => {

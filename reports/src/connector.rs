@@ -7,7 +7,7 @@
 #[doc(hidden)]
 pub use stormglass_api;
 pub use stormglass_api::codec::{Decode, Encode};
-pub use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, ServiceId, TaskId};
+pub use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, ServiceId, TaskId, Txid};
 pub use stormglass_api::log::InputLog;
 pub use stormglass_api::topology::{Delivery, SourceKind};
 pub use stormglass_cluster::connector::client::{ClientEvent, ServiceClient};

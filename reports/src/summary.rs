@@ -439,7 +439,7 @@ impl Report<'_> {
     }
 
     fn describe_error(&self, facts: &ErrorFacts) -> String {
-        let ErrorFacts { component, record, text, times, error } = facts;
+        let ErrorFacts { component, record, text, times, error, .. } = facts;
         let text = text::script::binary(text.as_bytes()).unwrap_or_else(|| format!("{text:?}"));
         let (component, times) = (self.names().title(component), plural(*times, "time"));
         format!("{component} fails on {record} ({text}), {times}: {error}")

@@ -45,6 +45,7 @@ use crate::files::{self, Files};
 use crate::page::Terminal;
 use crate::stderr::note;
 use crate::summary::{Report, snapshot};
+use crate::text::never_reached;
 use crate::{panics, shell};
 
 mod rows;
@@ -155,19 +156,23 @@ impl Simulation {
     ///
     /// # Panics
     /// If a seed breaks an invariant, with the report and the command that replays the case. Also
-    /// if no seed could be judged.
+    /// if no seed could be judged, or none reaches a `sometimes`.
     #[track_caller]
     pub fn holds(&self, seeds: Range<u64>) {
         let is_replay = or_panic(self.replay_case()).is_some();
         let mut unjudged_message = format!("there is no seed in {seeds:?}");
         let (mut any_judged, mut warned) = (false, BTreeSet::new());
-        for seed in seeds {
+        let mut reached = BTreeMap::<String, u64>::new();
+        for seed in seeds.clone() {
             let TestRun { outcome, page, warnings, .. } =
                 self.run_with(seed, RowRecording::First, false);
             for (name, sentence) in warnings {
                 if warned.insert(name) {
                     note!("warning: seed {} of {}: {sentence}", outcome.seed, self.name);
                 }
+            }
+            for (name, is_reached) in &outcome.sometimes {
+                *reached.entry(name.to_string()).or_default() += u64::from(*is_reached);
             }
             match outcome.verdict {
                 Verdict::Broken | Verdict::Hazard => {
@@ -184,6 +189,9 @@ impl Simulation {
             }
         }
         assert!(any_judged, "{unjudged_message}");
+        if let Some(gap) = never_reached(&reached).filter(|_| !is_replay) {
+            panic!("{gap} in the seeds {seeds:?} of {}: add seeds, input or faults", self.name);
+        }
     }
 
     /// Loads the case that [`REPLAY`] names, if it belongs to this scenario.

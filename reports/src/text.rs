@@ -55,3 +55,10 @@ pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
         }
     }
 }
+
+/// Names the situations that have no run, if there are any.
+pub(crate) fn never_reached(runs: &std::collections::BTreeMap<String, u64>) -> Option<String> {
+    let names = Vec::from_iter(runs.keys().filter(|name| runs[*name] == 0).cloned());
+    let verb = if names.len() == 1 { "is" } else { "are" };
+    (!names.is_empty()).then(|| format!("`{}` {verb} not reached", names.join("`, `")))
+}

@@ -13,11 +13,13 @@
 //! To add a checker, implement `Checker` in a new file and add a line to the list below. A
 //! checker receives all observations except the frequent ones, which it declares in `READS`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use stormglass_api::component::Sometimes;
 use stormglass_api::ids::{CheckpointId, Root, TaskId};
 use stormglass_api::log::InputLog;
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::quiet::QuietSkip;
@@ -209,6 +211,7 @@ pub(crate) struct Checkers {
     late: LateReports,
     /// The bolt task and the record of each failed tuple that nothing replays.
     pub(crate) failed_tuples: Vec<(TaskId, Root)>,
+    sometimes: BTreeMap<&'static str, bool>,
     injected: FaultEffects,
     findings: Findings,
     defers_commits: bool,
@@ -228,6 +231,7 @@ impl Checkers {
             whole_input: WholeInputCheck::new(run),
             late: LateReports::default(),
             failed_tuples: Vec::new(),
+            sometimes: BTreeMap::new(),
             injected: FaultEffects { clock_ppm: run.clock_ppm, ..FaultEffects::default() },
             findings: Findings::default(),
             defers_commits: false,
@@ -255,6 +259,7 @@ impl Checkers {
 
     /// Takes over what the checkers of the deployment before know about services and faults.
     pub(crate) fn succeed(&mut self, old: Checkers, start: &Succession) {
+        self.sometimes = old.sometimes();
         self.common.succeed(old.common, start);
         self.recovery.barriers_mut().succeed(old.recovery.barriers().clone(), start);
         (self.whole_input.exact, self.injected) = (None, old.injected);
@@ -396,6 +401,10 @@ impl Checkers {
         if let Some(event) = report.downcast_ref() {
             return self.audit.on_event(node, event, &mut self.findings);
         }
+        if let Some(&Sometimes { name, condition }) = report.downcast_ref() {
+            *self.sometimes.entry(name).or_default() |= condition;
+            return;
+        }
         if let Some(failure) = report.downcast_ref() {
             return self.common.poison_input.on_child_failure(failure);
         }
@@ -405,6 +414,18 @@ impl Checkers {
             return expected.add_saved(state);
         }
         self.common.services.on_report(node, report, &mut self.findings);
+    }
+
+    /// Returns whether each declared or reported situation was reached.
+    pub(crate) fn sometimes(&self) -> BTreeMap<&'static str, bool> {
+        let topology = &self.dataflow.topology;
+        let of_components = topology.components().iter().flat_map(|it| &it.sometimes);
+        let of_services = topology.services().iter().flat_map(|it| it.connector().sometimes());
+        let mut all = self.sometimes.clone();
+        for &name in of_components.chain(of_services) {
+            all.entry(name).or_default();
+        }
+        all
     }
 
     /// Stops the audit and the second execution of user code, in a run whose verdict nobody reads.

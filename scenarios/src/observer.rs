@@ -16,6 +16,8 @@ use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_cluster::raft::RaftPoint;
+use stormglass_cluster::services::locks::LockWait;
+use stormglass_connectors::postgres::checker::SharedTableReport;
 use stormglass_engine::node::Node;
 use stormglass_flink_host::cluster::ClusterHost;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
@@ -24,7 +26,7 @@ use stormglass_multilang::{ChildFailure, ChildJournal};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::{IoStep, NodeId};
 use stormglass_sim::sorted::SortedSet;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Between;
 use stormglass_sim::watch::{Stamp, Watch, Watcher, watch_each};
 use stormglass_verdict::layout::ClusterLayout;
@@ -46,7 +48,7 @@ pub(crate) mod targets;
 pub(crate) mod trigger;
 
 use activity::Activity;
-use dedup::DecisionDeduplicator;
+use dedup::{BatchDeduplicator, DecisionDeduplicator};
 use queue_reader::QueueReader;
 use sums::SumValidator;
 use targets::{TargetResolver, TriggerContext};
@@ -71,6 +73,7 @@ pub(crate) struct RunObserver {
     /// Buffer for the executions of such a batch. Empty between batches.
     executions: Vec<Observation>,
     decisions: DecisionDeduplicator,
+    batches: BatchDeduplicator,
     triggers: Vec<PendingFault>,
     count: u64,
     /// Number of observations so far, by event kind.
@@ -91,6 +94,8 @@ pub(crate) struct RunObserver {
     pub(crate) storage_events: Vec<CheckpointStorageEvent>,
     /// Faults whose triggers fired in the last handler.
     pub(crate) fired: Vec<FiredFault>,
+    /// Times at which the operator has sent its requests.
+    pub(crate) request_times: Vec<Instant>,
     /// Plan indices of the faults whose console request to a process had an effect.
     pub(crate) effective_requests: SortedSet<u32>,
     /// Task, record and kernel event of the last execution, for the report of a panic.
@@ -109,6 +114,8 @@ pub(crate) struct RunObserver {
     pub(crate) trace: Option<Box<TraceRecorder>>,
     /// Checks the values that aggregating sinks add, if there are such sinks.
     pub(crate) sums: Option<SumValidator>,
+    /// The longest wait for a lock of another job, and its service.
+    pub(crate) lock_wait: Option<(Span, NodeId)>,
     pub(crate) children: ChildJournal,
     /// The JVM side of a job of Flink.
     pub(crate) host: Option<Box<ClusterHost>>,
@@ -180,6 +187,7 @@ impl RunObserver {
             can_defer_ends: false,
             executions: Vec::new(),
             decisions: DecisionDeduplicator::default(),
+            batches: BatchDeduplicator::default(),
             triggers: Vec::new(),
             count: 0,
             counts: [0; EVENT_KINDS],
@@ -193,6 +201,7 @@ impl RunObserver {
             uploads: SortedSet::new(),
             storage_events: Vec::new(),
             fired: Vec::new(),
+            request_times: Vec::new(),
             effective_requests: SortedSet::new(),
             last_executed: None,
             panicked_task: None,
@@ -201,6 +210,7 @@ impl RunObserver {
             queue: None,
             rows: None,
             trace: None,
+            lock_wait: None,
             children: ChildJournal::default(),
             host: ClusterHost::new(topology, &run.log).map(Box::new),
             sums: SumValidator::for_topology(topology),
@@ -345,6 +355,7 @@ impl RunObserver {
                 | Observation::Aggregated { .. }
                 | Observation::RowKept { .. }
                 | Observation::RowsKept { .. }
+                | Observation::Input(InputEvent::BatchCommitted { .. })
                 | Observation::Acking(
                     AckingEvent::Acked { .. }
                         | AckingEvent::Failed { .. }
@@ -586,7 +597,9 @@ impl Watcher<Node> for RunObserver {
             self.panicked_task = Some(task);
             return;
         }
-        if let Some(other) = self.submitted_observer(at.node) {
+        if let Some(other) = self.submitted_observer(at.node)
+            && !detail.is::<SharedTableReport>()
+        {
             return other.on_detail(at, detail);
         }
         if let Some(event) = detail.downcast_ref() {
@@ -598,10 +611,16 @@ impl Watcher<Node> for RunObserver {
         if let Some(step) = detail.downcast_ref() {
             return self.trace.iter_mut().for_each(|trace| trace.on_step(at, step));
         }
+        if let Some(Detail::OperationRequested(_)) = detail.downcast_ref() {
+            self.request_times.push(at.time);
+        }
         if let (Some(trace), Some(Detail::Error { task, error, .. })) =
             (&mut self.trace, detail.downcast_ref())
         {
             trace.on_error(at, *task, &error.0);
+        }
+        if let Some(&LockWait(waited)) = detail.downcast_ref() {
+            self.lock_wait = self.lock_wait.max(Some((waited, at.node)));
         }
         if let Some(&StateLoaded { task, bytes }) = detail.downcast_ref() {
             let generations = &self.protocols.generations;
@@ -641,6 +660,9 @@ impl Watcher<Node> for RunObserver {
     fn on_message(&mut self, at: Stamp, message: &Message) {
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_message(at, message);
+        }
+        if let Message::Data(data) = message {
+            self.checkers.recovery.on_sink_batch(data);
         }
         if let (Some(rows), Message::Data(data)) = (&mut self.rows, message) {
             rows.on_batch(data);
@@ -735,8 +757,10 @@ impl RunObserver {
     /// Handles all observations that have no fast path.
     #[inline(never)]
     fn on_infrequent(&mut self, at: Stamp, observation: &Observation) -> Watch {
-        if self.decisions.is_repeat(at.node, observation) {
-            // A repeated decision counts only toward the total number of observations.
+        if self.decisions.is_repeat(at.node, observation)
+            || self.batches.is_repeat(at.node, observation)
+        {
+            // A repeated report counts only toward the total number of observations.
             if self.count != self.next_total {
                 return Watch::Continue;
             }

@@ -12,7 +12,7 @@ use stormglass_audit::hard_input::HardInputCounts;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_cluster::raft::Term;
 use stormglass_format::budget::{LossProof, Name};
-use stormglass_format::plan::{Plan, PlannedFault};
+use stormglass_format::plan::{Plan, PlannedFault, PlannedOperation};
 use stormglass_format::scenario::{PaceSource, ProtocolPhases, ProtocolRole, Threshold};
 use stormglass_multilang::ChildJournal;
 use stormglass_reference::epochs::ReopenedWindow;
@@ -49,7 +49,7 @@ pub mod rows;
 mod thresholds;
 mod upgrade;
 
-pub use findings::Findings;
+pub use findings::{Findings, RefusedFate};
 pub use overload::{Overload, Shortfall};
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
 pub use stormglass_runner::verdict::Verdict;
@@ -155,6 +155,15 @@ pub struct RunOutcome {
     pub refused: SortedMap<&'static str, u64>,
     /// The plan with the resolved time and target of each fault. A saved case is built from it.
     pub plan: Plan,
+    /// The operations whose request has left in time for their step.
+    #[serde(skip)]
+    pub aimed: Vec<PlannedOperation>,
+    /// Whether each `sometimes` of the user's code was reached.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub sometimes: BTreeMap<&'static str, bool>,
+    /// Hits of the probes that are symptoms of failures, by the processes of this job.
+    #[serde(skip)]
+    pub failure_symptoms: u64,
     /// Hits of each probe, in their fixed order.
     pub probes: Vec<(&'static str, u64)>,
     /// Number of occurrences of each enabled rare event.
@@ -485,6 +494,9 @@ pub struct ErrorFacts {
     /// The error that the component returned last.
     pub error: String,
     pub times: u64,
+    /// Whether the job is generated, and a legal replay explains the error.
+    #[serde(skip)]
+    pub needs_replay: bool,
 }
 
 /// A record that reached a bolt behind its watermark.

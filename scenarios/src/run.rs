@@ -50,7 +50,7 @@ use crate::observer::queue_reader::QueueReader;
 use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;
 use crate::run::other_jobs::submitted::SubmittedRuns;
-use crate::run::other_jobs::topic_sealer::{RehearsalMismatch, TopicSealer};
+use crate::run::other_jobs::topic_sealer::{RehearsalMismatch, TopicSealer, brokers_of};
 
 pub mod boot;
 mod cluster;
@@ -164,8 +164,7 @@ impl Run {
             let Some(topic) = reader.as_ref().map(|reader| reader.topic).or(published) else {
                 continue;
             };
-            let brokers =
-                other_jobs::joined::brokers_of(&topic, &jobs[writer].topology, &layouts[writer]);
+            let brokers = brokers_of(&topic, &jobs[writer].topology, &layouts[writer]);
             layouts[writer].shared_topics.published = Some(topic);
             if let Some(upstream) = &reader {
                 let topology = &jobs[writer].topology;
@@ -514,12 +513,16 @@ impl Run {
     /// Runs the final checks of all topologies. These execute user code again, which may panic.
     fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
         let judged = catch_unwind(AssertUnwindSafe(|| {
+            self.check_scale();
+            self.check_fault_branch();
             let deployment = self.first.cluster.setup.deployment();
             let without_expiry = || {
                 let life = self.origin.as_ref().map(|life| life.until_deployment(deployment));
                 life.and_then(twins::results_without_expiry).unwrap_or_default()
             };
             let mut outcome = conclusion::final_checks(&mut self.first, &without_expiry);
+            // The findings of other jobs explain none of this one.
+            outcome.decide();
             self.submitted.final_checks(&mut self.first.cluster, &mut outcome);
             outcome
         }));

@@ -88,6 +88,7 @@ pub(crate) struct Disk {
     bytes_transferred: u64,
     /// Completion time of the last operation that a fault slowed down.
     slowed_until: Instant,
+    stalled_until: Instant,
     /// Processes that wait in the blocking API, each with the time at which it resumes.
     waiting: Vec<(ProcessId, Instant)>,
     slowdowns: Vec<Slowdown>,
@@ -115,6 +116,7 @@ impl Disk {
             free_at: Instant::ZERO,
             bytes_transferred: 0,
             slowed_until: Instant::ZERO,
+            stalled_until: Instant::ZERO,
             waiting: Vec::new(),
             slowdowns: Vec::new(),
             throttles: Vec::new(),
@@ -173,6 +175,11 @@ impl Disk {
     /// ended long ago.
     pub(crate) fn is_slowed(&self, now: Instant) -> bool {
         self.slowed_until > now
+    }
+
+    /// Whether operations are pending, and none advances.
+    pub(crate) fn hangs(&self, now: Instant) -> bool {
+        self.stalled_until > now && !self.log.is_empty()
     }
 
     /// Decides which fault, if any, applies to an operation that is submitted at `departs` and
@@ -470,7 +477,7 @@ impl Disk {
         self.rearm_failures(&log);
         self.finished.clear();
         self.speculative = None;
-        (self.free_at, self.slowed_until) = (now, now);
+        (self.free_at, self.slowed_until, self.stalled_until) = (now, now, now);
         let forced = self.next_power_loss.take();
         let mode = forced.map_or(self.spec.power_loss, |(mode, _)| mode);
         let losses = Arc::make_mut(&mut self.files).lose_power(mode, self.draws, now);
@@ -512,6 +519,7 @@ impl Disk {
         let waiting = self.waiting(now);
         self.free_at = self.free_at.max(now) + duration;
         self.slowed_until = self.slowed_until.max(now) + duration;
+        self.stalled_until = self.stalled_until.max(now) + duration;
         for entry in &mut self.log {
             entry.completes += duration;
             if entry.departs > now && waiting.contains(&entry.owner) {

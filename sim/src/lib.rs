@@ -154,6 +154,7 @@
 //!   not depend on the world, and does not draw, store or schedule anything.
 //! * [`watch`]: receivers of observations. [`fault`]: the faults that can be injected, as data.
 //! * [`machine`], [`net`]: cores, clocks, links, link impairments and connections.
+//!   `shared_server`: threads and locks that the processes of a machine have in common.
 //! * [`world`]: hosts processes, steps, clones and injects faults. It consists of the kernel
 //!   (events and processes), the event queue, the context (one handler), datagrams, the transport
 //!   (connections) and fault injection. It records intermediate digests and the causes of each
@@ -175,6 +176,7 @@ pub mod net;
 pub mod node;
 pub mod payload;
 pub mod settings;
+mod shared_server;
 pub mod sorted;
 pub mod time;
 pub mod units;

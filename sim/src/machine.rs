@@ -2,10 +2,12 @@
 
 use alloc::vec;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use crate::disk::Disk;
 use crate::machine::slowdown::{Slowdown, slowest};
 use crate::net::card::Card;
+use crate::shared_server::SharedServer;
 use crate::sorted::SortedMap;
 use crate::time::{Instant, Span};
 use crate::world::queue::Handle;
@@ -65,6 +67,7 @@ pub(crate) struct Machine {
     pub(crate) clock: Clock,
     pub(crate) card: Card,
     pub(crate) disk: Disk,
+    pub(crate) server: Option<SharedServer>,
     /// Index of the process at each port.
     pub(crate) ports: SortedMap<u16, u32>,
     /// Index of the process at each low port, which saves most messages a search in `ports`.
@@ -85,6 +88,7 @@ impl Machine {
             clock: Clock::new(spec.clock_ppm, spec.wall_offset),
             card: Card::new(spec.nic),
             disk,
+            server: None,
             ports: SortedMap::new(),
             low_ports: [None; 4],
             spec,
@@ -100,13 +104,17 @@ impl Machine {
         self.ports.get(&port).copied()
     }
 
-    /// Schedules work on the core that is free first, no earlier than `from`, and returns its end
-    /// time. `idle` is the time for which the thread has been idle.
+    /// Schedules work as early as possible after `from`, and returns its end time. `idle` is the
+    /// time for which the thread has been idle.
+    ///
+    /// Of the cores that are free by `from`, the one that was used last gets the work. A thread
+    /// that schedules several steps ahead thus stays on one core, and leaves the others free.
     pub(crate) fn schedule_work(&mut self, idle: Span, from: Instant, duration: Span) -> Instant {
         if duration.is_zero() {
             return from;
         }
-        let core = self.cores.iter_mut().min_by_key(|c| **c).expect("a machine has a core");
+        let core = self.cores.iter_mut().min_by_key(|free| (from.max(**free), Reverse(**free)));
+        let core = core.expect("a machine has a core");
         let free = from.max(*core);
         let is_short = duration <= TIME_SLICE && idle > TIME_SLICE;
         let start = if is_short { free.min(from + TIME_SLICE) } else { free };
@@ -158,5 +166,6 @@ impl Machine {
         self.cores.fill(now);
         self.working_until = now;
         self.card.clear();
+        self.server.iter_mut().for_each(|server| server.busy_until.clear());
     }
 }

@@ -19,6 +19,7 @@ use core::fmt;
 
 use crate::hash::Mixer;
 use crate::payload::Payload;
+pub use crate::shared_server::SharedServer;
 use crate::time::{Instant, Span};
 
 /// Id of a machine, counted from zero. A machine owns a disk, a network card, cores and clocks.
@@ -414,8 +415,19 @@ pub trait Context<P: Protocol> {
     /// event, wait until the work ends.
     fn spend(&mut self, lane: Lane, duration: Span);
 
+    /// Returns the server of which this process is a [part](crate::world::World::share_server).
+    fn shared_server(&mut self) -> Option<&mut SharedServer> {
+        None
+    }
+
     /// Blocks `lane` as [`Context::spend`] does, but uses no core.
     fn sleep(&mut self, lane: Lane, duration: Span);
+
+    /// Whether the disk has requests and transfers nothing, as Linux's `/proc/diskstats` shows.
+    /// Tells a disk that hangs from one that works on a large request.
+    fn disk_hangs(&self) -> bool {
+        false
+    }
 
     /// Sets the memory reservation of a part of the process (a task, a connection) at a site.
     /// Returns false, and keeps the old reservation, if an increase is refused.

@@ -115,7 +115,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             bugs: PlantedBugs::new(),
             rare: RareEvents::new::<RareEventOf<P>>(&RngRoot::new(seed)),
             memory: 0,
-            probes: vec![0; ProbeOf::<P>::ALL.len()],
+            probes: vec![Default::default(); ProbeOf::<P>::ALL.len()],
             last_advance: (Instant::ZERO, 0),
             meter: WorkMeter::UNLIMITED,
             speed: 1,
@@ -135,6 +135,12 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         self.kernel.net.zones.push(spec.zone);
         self.kernel.machines.push(Machine::new(spec, disk));
         id
+    }
+
+    /// Makes the processes of a machine the parts of one server: their lanes with the same number
+    /// are one thread, and they see each other's locks.
+    pub fn share_server(&mut self, machine: MachineId) {
+        self.kernel.machine(machine).server.get_or_insert_default();
     }
 
     /// Registers a process with its machine's init system. The process has no parent. It starts now
@@ -740,7 +746,12 @@ impl<P: Process, W> World<P, W> {
     }
     /// Number of times that a probe was reached.
     pub fn probe_hits(&self, probe: ProbeOf<P>) -> u64 {
-        self.kernel.probes[probe.index()]
+        self.probe_hits_of(probe, &|_| true)
+    }
+    /// Number of times that the selected processes have reached a probe.
+    pub fn probe_hits_of(&self, probe: ProbeOf<P>, selects: &dyn Fn(NodeId) -> bool) -> u64 {
+        let all = self.kernel.probes[probe.index()].iter();
+        all.filter(|(node, _)| selects(**node)).map(|(_, hits)| *hits).sum()
     }
     /// Turns recording of the last handled event's text on or off. Never changes the digest.
     pub fn describe_events(&mut self, on: bool) {

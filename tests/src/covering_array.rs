@@ -1,5 +1,5 @@
 //! Searches for the covering array: the choices by which the first seeds cover all alternatives,
-//! and the pairs of `pairs`.
+//! and the pairs of `pairs`. A seed is the number of a large job here.
 //!
 //! The search is greedy, one seed after the other, as in AETG (Cohen et al., 1997). Libraries for
 //! this need all dimensions and constraints in advance. Here both show only while jobs are drawn.
@@ -15,6 +15,7 @@ use stormglass_generators::jobs::GeneratedJob;
 use stormglass_generators::jobs::choice::ArrayRow;
 
 use self::coverage::{Coverage, Pair, Strategy};
+pub use self::mend::add_alternatives;
 use self::pairs::GROUPS;
 pub use self::pairs::paired_dimensions;
 pub use self::ranking::FIRST_SEEDS;
@@ -23,6 +24,7 @@ use crate::Fallible;
 use crate::sources::root;
 
 mod coverage;
+mod mend;
 mod pairs;
 mod ranking;
 
@@ -174,7 +176,7 @@ fn print_missing(Coverage { alternatives, pairs, .. }: &Coverage) {
 
 fn table(Coverage { alternatives, pairs, .. }: &Coverage) -> String {
     let mut text = format!(
-        "{TABLE_START} in {FIRST_SEEDS} seeds | in {ARRAY_SEEDS} seeds |\n\
+        "{TABLE_START} in {FIRST_SEEDS} jobs | in {ARRAY_SEEDS} jobs |\n\
          | --- | --- | --- | --- | --- |"
     );
     let mut add_row = |name: &str, possible: usize, first_seeds: Vec<Option<u64>>| {

@@ -85,8 +85,14 @@ impl JobCounts {
     }
 
     /// Runs those jobs of further seeds that have an alternative that was never judged, or whose
-    /// probe is silent, until there is none or `MAX_FURTHER_JOBS` have run.
-    pub fn complete(&mut self, seeds: Range<u64>) {
+    /// probe is silent, until there is none or `MAX_FURTHER_JOBS` have run. First it runs all
+    /// while a hard input is missing: which job brings one depends on its records.
+    pub fn complete(&mut self, mut seeds: Range<u64>) {
+        while !self.missing_hard_inputs().is_empty()
+            && let Some(seed) = seeds.next()
+        {
+            self.run_further(seed);
+        }
         let max_jobs = self.jobs + MAX_FURTHER_JOBS;
         for seed in seeds {
             let silent = self.silent_probes().into_iter().map(|(feature, _)| feature);
@@ -102,7 +108,7 @@ impl JobCounts {
     }
 
     /// Runs the job of one more seed.
-    pub fn run_further(&mut self, seed: u64) {
+    fn run_further(&mut self, seed: u64) {
         let (job, run) = run_one(seed);
         self.add(seed, job.as_ref(), run);
     }
@@ -150,11 +156,12 @@ pub fn run_and_check(setup: Setup) -> Result<u64, JobFailure> {
 fn has_fired(probe: &str, outcome: &RunOutcome) -> bool {
     let mut faults =
         outcome.faults.iter().filter(|fault| fault.took_effect).map(|fault| &fault.planned);
-    outcome
-        .probes
-        .iter()
-        .chain(&outcome.bug_occasions)
-        .any(|(name, times)| *name == probe && *times > 0)
+    probe == "time-skipped" && !outcome.quiet.is_empty()
+        || outcome
+            .probes
+            .iter()
+            .chain(&outcome.bug_occasions)
+            .any(|(name, times)| *name == probe && *times > 0)
         || faults.any(|fault| {
             fault.action.kind().name() == probe
                 || matches!(&fault.trigger, Trigger::On(on) if on.event_name() == probe)

@@ -27,14 +27,15 @@ pub struct MutantsArgs {
     #[arg(long, conflicts_with = "sample")]
     coverage: bool,
     /// Number of mutants to draw. Those that do not compile are left out.
-    #[arg(long, default_value_t = 80)]
+    #[arg(long, default_value_t = 300)]
     count: usize,
     /// Number of seeds of `general`.
     #[arg(long, default_value_t = 300)]
     seeds: u64,
 }
 
-/// Modules of `engine` that are checks, or neither run in a cluster nor plan a query.
+/// Modules of `engine` that are checks, that neither run in a cluster nor plan a query, or that
+/// serve other programs, which `general` cannot start.
 const EXCLUDED: &[&str] = &[
     "tests",
     "benches",
@@ -46,6 +47,13 @@ const EXCLUDED: &[&str] = &[
     "api/src/test_driver",
     "sql/syntax",
     "physical/state_fields",
+    "script/secrets",
+    "flink-host",
+    "multilang",
+    "hosted",
+    "hosted_bolt",
+    "user_function",
+    "function_calls",
 ];
 
 /// The parts of the engine. A file belongs to the first that has a piece of its path.
@@ -277,6 +285,30 @@ fn failure(run: &Output) -> Option<String> {
     }
 }
 
+const CAUGHT: &str = "caught";
+const NOT_REACHED: &str = "not reached";
+
+/// Formats a share with its 95 % confidence interval (Wilson, 1927).
+fn share(part: u32, whole: u32) -> String {
+    const Z: f64 = 1.96;
+    if whole == 0 {
+        return "unknown".into();
+    }
+    let (hits, trials) = (f64::from(part), f64::from(whole));
+    let spread = Z * (hits * (trials - hits) / trials + Z * Z / 4.0).sqrt();
+    let bound = |offset: f64| 100.0 * (hits + Z * Z / 2.0 + offset).abs() / (trials + Z * Z);
+    let (percent, low, high) = (100.0 * hits / trials, bound(-spread), bound(spread));
+    format!("{part} of {whole}, {percent:.0} % ({low:.0} to {high:.0})")
+}
+
+/// Reach measures the generator. Catch measures the checkers, on the mutants that are reached.
+fn reach_and_catch(results: &BTreeMap<&str, u32>) -> String {
+    let count = |result: &str| results.get(result).copied().unwrap_or(0);
+    let all: u32 = results.values().sum();
+    let reached = all - count(NOT_REACHED);
+    format!("reach {}; catch {}", share(reached, all), share(count(CAUGHT), reached))
+}
+
 pub fn measure(MutantsArgs { sample, count, seeds, .. }: MutantsArgs) -> Fallible<()> {
     let tree = Tree::read(&crate::sources::root())?;
     let Some(sample) = sample else { return tree.print_coverage(seeds) };
@@ -315,14 +347,15 @@ pub fn measure(MutantsArgs { sample, count, seeds, .. }: MutantsArgs) -> Fallibl
         let lines = run.stdout.split_inclusive(|byte| *byte == b'\n').zip(&reaching);
         let changed = lines.filter(|(line, seed)| **line != clean[**seed as usize].stdout).count();
         let (result, detail) = match failure(&run) {
-            Some(how) if run.status.success() => ("caught", how),
+            Some(how) if run.status.success() => (CAUGHT, how),
             Some(how) => ("hung or crashed", how),
-            None if reaching.is_empty() => ("not reached", format!("in {seeds} seeds")),
+            None if reaching.is_empty() => (NOT_REACHED, format!("in {seeds} seeds")),
+            None if changed == 0 => ("without effect", format!("in {} runs", reaching.len())),
             None => ("survived", format!("it changes {changed} of {} runs", reaching.len())),
         };
         let (path, Mutant { kind, line, bytes, replacement, .. }) = &sample[&number];
         println!("{result}: {path}:{line}: {kind}: {detail}");
-        if result != "caught" {
+        if result != CAUGHT {
             let flat = |code: &str| Vec::from_iter(code.split_whitespace()).join(" ");
             println!(
                 "    - {}\n    + {}",
@@ -338,6 +371,28 @@ pub fn measure(MutantsArgs { sample, count, seeds, .. }: MutantsArgs) -> Fallibl
     for (area, results) in totals {
         let counts = Vec::from_iter(results.iter().map(|(name, count)| format!("{count} {name}")));
         println!("{area}: {} mutants: {}", results.values().sum::<u32>(), counts.join(", "));
+        println!("    {}", reach_and_catch(&results));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reach_and_catch_have_their_own_intervals() {
+        let results = [(CAUGHT, 45), (NOT_REACHED, 15), ("survived", 23)].into();
+        let expected = "reach 68 of 83, 82 % (72 to 89); catch 45 of 68, 66 % (54 to 76)";
+        assert_eq!(reach_and_catch(&results), expected);
+        let expected = "reach 0 of 4, 0 % (0 to 49); catch unknown";
+        assert_eq!(reach_and_catch(&[(NOT_REACHED, 4)].into()), expected);
+    }
+
+    #[test]
+    fn code_for_other_programs_is_left_out() {
+        assert!(is_in_scope("engine/src/task/bolt.rs"));
+        assert!(!is_in_scope("engine/multilang/src/shell.rs"));
+        assert!(!is_in_scope("engine/api/src/component/hosted_bolt.rs"));
+    }
 }

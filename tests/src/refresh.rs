@@ -16,7 +16,7 @@ const GUIDE: &str = "the_output_of_the_program";
 /// Writes stored texts anew. Read the difference before you commit it.
 #[derive(clap::Args)]
 pub struct RefreshArgs {
-    /// By default all but `pairs`.
+    /// By default all but `pairs` and `alternatives`.
     kinds: Vec<TextKind>,
 }
 
@@ -24,6 +24,8 @@ pub struct RefreshArgs {
 enum TextKind {
     /// The covering array of generated jobs. It takes minutes, and gives seeds other jobs.
     Pairs,
+    /// The few rows of that array that give new alternatives a job.
+    Alternatives,
     /// The seeds of planted bugs, where they no longer catch their bug.
     Pins,
     /// The dialogues of the engine's processes and of Raft.
@@ -42,7 +44,11 @@ enum TextKind {
 
 pub fn run(RefreshArgs { mut kinds }: RefreshArgs) -> Fallible<()> {
     if kinds.is_empty() {
-        kinds.extend(TextKind::value_variants().iter().filter(|kind| **kind != TextKind::Pairs));
+        kinds.extend(
+            TextKind::value_variants()
+                .iter()
+                .filter(|kind| !matches!(kind, TextKind::Pairs | TextKind::Alternatives)),
+        );
     }
     kinds.into_iter().try_for_each(refresh)
 }
@@ -52,6 +58,7 @@ fn refresh(kind: TextKind) -> Fallible<()> {
     let only = |name| format!("--workspace --test it --test guide -- --include-ignored {name}");
     match kind {
         TextKind::Pairs => covering_array::refresh(),
+        TextKind::Alternatives => covering_array::add_alternatives(),
         TextKind::Pins => pins::refresh(),
         TextKind::Dialogues => run_tests(&only(DIALOGUES)),
         TextKind::Digests => run_tests(&only(DIGESTS)),

@@ -87,10 +87,35 @@ pub trait Collector {
     }
     /// Draws a random number. The result is recorded for the oracle.
     fn random(&mut self) -> u64;
+    /// Fails the run unless `condition` is true.
+    #[track_caller]
+    fn always(&mut self, name: &'static str, condition: bool) {
+        always(name, condition);
+    }
+    /// Reports whether a situation is reached. A campaign fails unless some seed reaches it. See
+    /// [`Declarer::sometimes`] for a call that may never run.
+    fn sometimes(&mut self, name: &'static str, condition: bool) {
+        if let Some(host) = self.host() {
+            host.report(&Sometimes { name, condition });
+        }
+    }
     /// Returns the interface for external components; `None` outside of a cluster.
     fn host(&mut self) -> Option<&mut dyn TaskHost> {
         None
     }
+}
+
+#[doc(hidden)]
+#[track_caller]
+pub fn always(name: &str, condition: bool) {
+    assert!(condition, "`{name}` must always be true");
+}
+
+/// The report of [`Collector::sometimes`].
+#[derive(Clone, Copy, Debug)]
+pub struct Sometimes {
+    pub name: &'static str,
+    pub condition: bool,
 }
 
 /// Context of a spout while it turns a record into tuples.

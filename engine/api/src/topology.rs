@@ -196,6 +196,8 @@ pub struct Component {
     /// Whether the component was declared as an idempotent sink, even if a scenario has changed its
     /// delivery since.
     pub declared_idempotent: bool,
+    /// Whether the component is a transactional sink whose tuples replace or delete rows by key.
+    pub upserts: bool,
     pub parallelism: u16,
     /// First task; the others follow in order.
     pub first_task: TaskId,
@@ -228,6 +230,8 @@ pub struct Component {
     pub tick: Option<Span>,
     /// Whether its code runs outside of the simulation.
     pub is_external: bool,
+    /// The situations that a campaign must reach.
+    pub sometimes: Vec<&'static str>,
     /// Present if the bolt is [hosted](crate::component::hosted).
     pub host: Option<HostBinding>,
     pub table: TableAccess,

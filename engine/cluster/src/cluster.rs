@@ -73,6 +73,8 @@ pub struct Cluster {
     pub supervisors: Vec<NodeId>,
     /// Number of worker processes per supervisor. They use the ports that follow the supervisor's.
     pub slots: u16,
+    /// Number of executors with which a component starts. Others have one per task.
+    pub executors: SortedMap<ComponentId, u16>,
     /// Replication of the metadata.
     pub raft: control::ConsensusSettings,
     /// Failure detection and restarts.
@@ -97,6 +99,9 @@ pub struct Cluster {
     /// Encryption key for messages between workers; a secret that all workers share.
     pub wire_key: [u8; 32],
     pub recovery: Recovery,
+    /// `max.poll.interval.ms`, if the threads of a job with changelogs are a consumer group. The
+    /// coordinator is then that of the group, and its heartbeat timeout ends a session.
+    pub max_poll_interval: Option<Span>,
     /// Restart strategy. With `None` the job always restarts immediately.
     pub restart: Option<RestartStrategy>,
     /// Sets of tasks that restart together.
@@ -165,6 +170,30 @@ pub struct MicroBatchSettings {
     /// ("transactional"), also the sum before that batch ("opaque"), or nothing ("plain").
     #[setting(default = TableKind::Opaque, structural)]
     pub state: TableKind,
+    /// Whether plain and idempotent sinks write each batch as a whole, at its commit, as with
+    /// Trident's `partitionPersist`. Otherwise they write each tuple when it arrives.
+    #[setting(default = false, structural)]
+    pub partition_persist: bool,
+}
+
+impl MicroBatchSettings {
+    /// Returns the guarantee of aggregating sinks; `None` if they can both lose and repeat records.
+    pub const fn guarantee(&self) -> Option<Guarantee> {
+        match (self.spout, self.state) {
+            (SpoutKind::Plain, _) | (_, TableKind::Plain) => Some(Guarantee::AtLeastOnce),
+            (SpoutKind::Opaque, TableKind::Transactional) => None,
+            (SpoutKind::Transactional, _) | (_, TableKind::Opaque) => Some(Guarantee::ExactlyOnce),
+        }
+    }
+
+    /// Whether a sink with this delivery writes only whole batches.
+    pub const fn persists(&self, delivery: Delivery) -> bool {
+        match delivery {
+            Delivery::Aggregating => true,
+            Delivery::Plain | Delivery::Idempotent => self.partition_persist,
+            Delivery::Transactional => false,
+        }
+    }
 }
 
 /// Changelogs, for recovery = "changelog".
@@ -246,6 +275,13 @@ impl Recovery {
             Recovery::MicroBatches(settings) => Some(settings),
             _ => None,
         }
+    }
+
+    /// Whether the coordinator orders the commit of each micro-batch. A batch that fails then
+    /// restarts the job.
+    pub fn has_commit_phase(&self, checkpoint: &CheckpointSettings) -> bool {
+        self.micro_batches()
+            .is_some_and(|batches| batches.partition_persist || checkpoint.max_concurrent > 1)
     }
 
     /// Whether a replayed batch has the same records.
@@ -420,7 +456,7 @@ pub struct CheckpointSettings {
     #[setting(default = 1)]
     #[setting(draw = "2|3", when = "recovery=checkpoints|micro-batches", range = 1..)]
     pub retained: u16,
-    /// Maximum number of checkpoints in progress at the same time, at least 1.
+    /// Maximum number of checkpoints or micro-batches in progress at the same time, at least 1.
     #[setting(default = 1, range = 1..)]
     pub max_concurrent: u16,
     /// Number of consecutive checkpoint failures that are tolerated before the job restarts. If
@@ -555,6 +591,11 @@ pub struct FlowSettings {
 }
 
 impl Cluster {
+    /// See [`Recovery::has_commit_phase`].
+    pub fn has_commit_phase(&self) -> bool {
+        self.recovery.has_commit_phase(&self.checkpoint)
+    }
+
     /// Number of stores that must be fenced before a generation may run. Every write pipeline of an
     /// older generation then contains a store that rejects it, so none of its files becomes
     /// durable.

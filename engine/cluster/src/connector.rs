@@ -66,6 +66,12 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
         false
     }
 
+    /// Whether a commit applies the rows of an [upserting](SinkSetup::commits_upserts) sink by key.
+    /// Otherwise the service keeps each change, as a log does.
+    fn merges_upserts(&self) -> bool {
+        false
+    }
+
     /// Whether each of several processes answers a [`Ping`](crate::message::service::Ping). Clients
     /// then lose their connections to one that hangs.
     fn answers_pings(&self) -> bool {
@@ -76,6 +82,11 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
     /// each, and at its fence and its commits. By default, it logs a request, syncs, and replies.
     fn steps(&self) -> &'static [IoStep] {
         &[IoStep::Written, IoStep::Synced, IoStep::Sent]
+    }
+
+    /// Returns the situations that a campaign must reach, even if no run calls their `sometimes`.
+    fn sometimes(&self) -> &[&'static str] {
+        &[]
     }
 
     /// Returns the records that spouts read, if the service makes them from its part of the input

@@ -44,7 +44,7 @@ use fetch::Records;
 use files::{FileAnswer, FileRequest};
 use lookup::{Lookup, LookupResponse};
 use service::{ClientId, Envelope, MessageBody};
-use store::{CopyRequest, Get, GetDone, PutPacket};
+use store::{CopyRequest, Get, GetDone, PutPacket, StorePing};
 
 /// A message between processes, or between the threads of a worker.
 #[derive(Clone, Debug, Encode, Handled)]
@@ -330,7 +330,7 @@ pub enum Message {
     /// Between a task and a service, or between services: a request or a reply of a connector.
     #[to(worker, worker_socket)]
     Service(Arc<Envelope>),
-    /// Coordinator to worker: the generation has failed, so cancel the tasks that are not spared.
+    /// Coordinator to worker: the generation has ended, so cancel the tasks that are not spared.
     #[to(worker)]
     Cancel { generation: Generation, spared: SparedTasks },
     /// Task to object store: completes a multipart upload after all parts were received.
@@ -393,6 +393,16 @@ pub enum Message {
     /// names itself.
     #[to(coordinator)]
     Unreachable { peer: NodeId },
+    /// From a worker through stores and back, as a datagram. A store whose disk hangs drops it.
+    #[to(store_socket, worker_socket)]
+    StorePing(Arc<StorePing>),
+    /// Coordinator to workers, and within a worker to a sink: write the micro-batch that this
+    /// barrier ends. Its base is the checkpoint of the preceding batch, which is complete.
+    #[to(worker, participation, barriers_task)]
+    CommitBatch { barrier: Barrier, generation: Generation, to: Addressee },
+    /// Worker to coordinator: a thread has left the consumer group, because its poll is overdue.
+    #[to(coordinator)]
+    LeaveGroup { generation: Generation },
 }
 
 impl Message {

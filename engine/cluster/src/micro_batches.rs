@@ -7,7 +7,7 @@
 //! |---|---|---|---|
 //! | transactional | exactly once | exactly once | at least once |
 //! | opaque | can lose records | exactly once | at least once |
-//! | plain | can lose records | at least once | at least once |
+//! | plain | at least once | at least once | at least once |
 //!
 //! A transactional spout replays a batch exactly. An opaque spout may replay it with other records,
 //! and a plain spout may replay a record in a later batch.
@@ -16,7 +16,10 @@
 //! the receiver. A batch's transaction id is derived from the preceding completed checkpoint, so it
 //! is stable across replays. Only a plain spout gets a new id each time, so it loses nothing.
 //!
-//! One batch runs at a time: Trident's `topology.max.spout.pending` is not modeled.
+//! Several batches can be in flight. They then have a *commit phase*, as with `partitionPersist`:
+//! a sink holds a batch until the coordinator orders its commit, which it does when the preceding
+//! checkpoint is complete. So a table is at most one batch ahead of the job's state. A batch that
+//! fails restarts the job, which repeats its successors, too.
 //!
 //! * [`spouts`] and [`batch_ends`]: records of a batch when it is replayed.
 //! * [`batch_sums`]: sums and transaction id of a batch; [`sum_tables`] stores them.

@@ -74,6 +74,8 @@ pub enum Suspicion {
     DeployTimeout,
     /// The worker announced that it stops.
     Shutdown,
+    /// A thread of the worker has left the consumer group, because its poll was overdue.
+    PollIntervalExceeded,
 }
 
 /// Reason why a checkpoint was aborted (named after Flink's `CheckpointFailureReason`).

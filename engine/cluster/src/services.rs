@@ -14,6 +14,7 @@ pub mod durable_value;
 pub mod fence;
 pub mod journal;
 pub mod link;
+pub mod locks;
 pub mod pending_request;
 pub mod read_retry;
 pub mod replies;

@@ -1,9 +1,11 @@
 //! The client of the durable store: connections to all stores, and uploads through a [`pipeline`].
 //!
 //! Requests that an object store throttles are resent with exponential backoff and jitter.
-//! A request that gets no answer moves to other stores, if there are any.
+//! A late request stays with stores that answer pings, because a restart would add to their load.
+//! It moves from silent stores to others, if there are any.
 
 use alloc::vec::Vec;
+use core::slice;
 
 use stormglass_api::ids::Generation;
 use stormglass_sim::node::{ConnId, Lane, NodeId};
@@ -15,7 +17,7 @@ use crate::cluster::{Cluster, StoreSettings};
 use crate::context::Cx;
 use crate::message::Message;
 use crate::message::lookup::Lookup;
-use crate::message::store::Get;
+use crate::message::store::{Get, StorePing};
 use crate::model::files::{FileId, FileRef, Replicas};
 use crate::services::link::Link;
 use crate::store_client::pipeline::{Upload, preferred_stores};
@@ -29,6 +31,8 @@ const BACKOFF_MS: u64 = 100;
 const MAX_BACKOFF_DOUBLINGS: u32 = 5;
 /// Time without an answer after which a store is avoided.
 const FIRST_TIMEOUT: Span = Span::secs(5);
+/// Share of that time, in percent, after which a request is late and its stores are pinged.
+const LATE_PERCENT: u64 = 40;
 
 /// State of an upload after a store's reply.
 pub enum UploadStatus {
@@ -52,10 +56,12 @@ pub struct Stores {
     /// Number of consecutive rounds of throttling.
     backoff_rounds: u32,
     first_timeout: Span,
-    /// Time without an answer after which a request moves. Doubles each time, because the stores
-    /// may only be slow.
+    /// Time without an answer after which a request leaves a silent store. Doubles each time,
+    /// because pings may only be waiting behind packets on a slow network.
     timeout: Span,
-    /// Suspicion by store, which grows with each late answer. Stores with less are preferred.
+    /// Time of the first unanswered ping, by route.
+    pings: SortedMap<Vec<u16>, Instant>,
+    /// Suspicion by store, which grows with each silence. Stores with less are preferred.
     pub suspicion: SortedMap<u16, u32>,
     /// By store, if files have several replicas.
     reads: SortedMap<u16, PendingReads>,
@@ -83,43 +89,85 @@ impl Stores {
             backoff_rounds: 0,
             first_timeout,
             timeout: first_timeout,
+            pings: SortedMap::new(),
             suspicion: SortedMap::new(),
             reads: SortedMap::new(),
         }
     }
 
-    /// Restarts the uploads that have timed out. Returns a connection on which a read has timed
-    /// out. The caller closes it.
+    /// Restarts the uploads that have timed out on silent stores. Returns a connection on which a
+    /// read has. The caller closes it.
     pub fn expire(&mut self, cx: &mut Cx) -> Option<(ConnId, NodeId)> {
         let (open, now) = (self.links.iter().filter(|link| link.is_open).count(), cx.now());
+        let late_after = self.first_timeout.scale(LATE_PERCENT, 100);
+        let silent = self.suspect_silent(self.first_timeout - late_after, now);
         let mut has_expired = false;
-        for upload in self.uploads.iter_mut().filter(|upload| upload.head().is_some()) {
-            let waited = now.since(upload.active_at);
-            // Its checkpoint may abort the upload before the timeout. A silent store is in all late
-            // pipelines, so it gets more suspicion than its partners.
-            if waited >= self.first_timeout && !upload.is_late {
-                upload.is_late = true;
-                for store in &upload.route {
-                    *self.suspicion.entry(*store).or_default() += 1;
-                }
-            }
-            if waited >= self.timeout && open > usize::from(self.settings.replication) {
+        for upload in &mut self.uploads {
+            if upload.active_at + self.timeout <= now
+                && upload.route.iter().any(|store| silent.contains(*store))
+                && open > usize::from(self.settings.replication)
+            {
                 upload.route.clear();
                 has_expired = true;
             }
         }
-        let silent = self.reads.iter().find(|(_, reads)| reads.active_at + self.timeout <= now);
-        let silent = silent.map(|(store, _)| *store).filter(|_| open > 1);
-        if let Some(store) = silent {
-            let highest = self.suspicion.values().copied().max().unwrap_or(0);
-            self.suspicion.insert(store, highest + 1);
-        }
-        if has_expired || silent.is_some() {
+        let expired = self.reads.iter().filter(|(_, reads)| reads.active_at + self.timeout <= now);
+        let left =
+            expired.map(|(store, _)| *store).find(|store| silent.contains(*store) && open > 1);
+        if has_expired || left.is_some() {
             self.timeout = self.timeout * 2;
             self.start_waiting(cx);
         }
-        let link = &self.links[usize::from(silent?)];
+        self.ping_late_stores(late_after, cx);
+        let link = &self.links[usize::from(left?)];
         Some((link.conn?, link.node))
+    }
+
+    /// Ends the pings that have timed out, and returns the stores that may be the cause.
+    fn suspect_silent(&mut self, timeout: Span, now: Instant) -> Replicas {
+        let mut silent = Replicas::default();
+        let highest = self.suspicion.values().copied().max().unwrap_or(0);
+        for (route, _) in self.pings.iter().filter(|(_, since)| **since + timeout <= now) {
+            if let [store] = route[..] {
+                self.suspicion.insert(store, highest + 1);
+                silent = silent.with(store);
+            } else if !route.iter().any(|store| self.pings.contains_key(&Vec::from([*store]))) {
+                // Each store answers, so a link between two has failed. Its ends are in all such
+                // pipelines, and get more suspicion than their partners.
+                for store in route {
+                    *self.suspicion.entry(*store).or_default() += 1;
+                    silent = silent.with(*store);
+                }
+            }
+        }
+        self.pings.retain(|_, since| *since + timeout > now);
+        silent
+    }
+
+    /// Pings each store and each pipeline of a late request. A ping is repeated until its answer
+    /// or its timeout, even if a checkpoint aborts the request.
+    fn ping_late_stores(&mut self, late_after: Span, cx: &mut Cx) {
+        let now = cx.now();
+        let uploads = self.uploads.iter().map(|upload| (&upload.route[..], upload.active_at));
+        let reads =
+            self.reads.iter().map(|(store, reads)| (slice::from_ref(store), reads.active_at));
+        for (route, active_at) in uploads.chain(reads) {
+            if active_at + late_after <= now && !route.is_empty() {
+                for route in route.chunks(1).chain([route]) {
+                    self.pings.entry(route.to_vec()).or_insert(now);
+                }
+            }
+        }
+        for route in self.pings.keys() {
+            let there_and_back = route.iter().chain(route.iter().rev().skip(1));
+            let mut hops = Vec::from([cx.me()]);
+            hops.extend(there_and_back.map(|store| self.links[usize::from(*store)].node));
+            forward_ping(StorePing { route: route.clone(), hops }, cx);
+        }
+    }
+
+    pub fn on_ping_returned(&mut self, ping: &StorePing) {
+        self.pings.remove(&ping.route);
     }
 
     /// Handles the answer to a lookup, or a packet of a file.
@@ -340,6 +388,12 @@ impl Stores {
     pub fn is_reachable(&self, store: u16) -> bool {
         let link = &self.links[usize::from(store)];
         link.is_open || self.links.len() == 1 && link.conn.is_some()
+    }
+}
+
+pub fn forward_ping(mut ping: StorePing, cx: &mut Cx) {
+    if let Some(next) = ping.hops.pop() {
+        cx.send(next, Message::StorePing(ping.into()));
     }
 }
 

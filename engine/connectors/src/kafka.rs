@@ -5,11 +5,13 @@
 //! [`joined`]). Jobs with `recovery = "changelog"` also keep their changelogs here.
 
 use alloc::boxed::Box;
+use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
 use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_api::topology::{Delivery, Topology};
+use stormglass_cluster::cluster::Recovery;
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
@@ -23,7 +25,10 @@ pub mod broker;
 pub mod bugs;
 pub mod group;
 pub mod joined;
+mod layout;
+mod messages;
 pub mod model;
+mod producer;
 pub mod sink;
 pub(crate) mod source;
 mod state;
@@ -38,10 +43,14 @@ const MAX_BROKERS: u16 = 15;
 pub struct KafkaSettings {
     /// Number of partitions of each sink's topic. If absent, one for each task of the sink. Tasks
     /// that share a partition hold up each other's records until their transactions end.
-    #[setting(default, range = 1..)]
+    #[setting(default, range = 1..=1_000)]
     pub partitions: Option<u16>,
-    /// Makes the tasks of each spout members of a consumer group. If absent, each task has fixed
-    /// partitions, as in Flink.
+    /// Whether a new leader recognizes the records that a sink sends again (Kafka's
+    /// `enable.idempotence`). Only plain sinks can do without it, and then repeat records.
+    #[setting(default = true)]
+    pub idempotence: bool,
+    /// Makes the tasks of each spout members of a consumer group; with changelogs, all threads. If
+    /// absent, each task has fixed partitions, as in Flink.
     #[setting(default)]
     pub group: Option<group::ConsumerGroupSettings>,
 }
@@ -57,12 +66,17 @@ impl Connector for KafkaSettings {
     }
 
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        Box::new(broker::Broker::new(self.partitions, self.group, setup))
+        Box::new(broker::Broker::new(self.partitions, self.idempotence, self.group, setup))
     }
 
     fn check(&self, nodes: u16) -> Result<(), String> {
         check_range("nodes", nodes, 1..=MAX_BROKERS)?;
         self.check_ranges()?;
+        if !self.idempotence && nodes == 1 {
+            return Err("`idempotence = false` has no effect on a sole broker, to which no sink \
+                        sends records again; use a named service with `nodes = 3`"
+                .into());
+        }
         self.group.as_ref().map_or(Ok(()), group::ConsumerGroupSettings::check)
     }
 
@@ -75,7 +89,8 @@ impl Connector for KafkaSettings {
     }
 
     fn source(&self, setup: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
-        match self.group {
+        // Kafka Streams moves whole tasks, each with its partitions.
+        match self.group.filter(|_| !matches!(setup.recovery, Recovery::Changelog(_))) {
             Some(settings) => group::reader::GroupReader::subscribe(settings, setup),
             None => Ok(Box::new(source::TopicSource::default())),
         }
@@ -103,6 +118,10 @@ impl Connector for KafkaSettings {
         if service.is_some_and(|service| service.name != "receiver") {
             setup.require(&[Delivery::Transactional, Delivery::Plain, Delivery::Idempotent])?;
         }
-        Ok(Box::new(sink::TopicWriter::new(setup.delivery)))
+        if !self.idempotence {
+            let explain = |rule| format!("with `idempotence = false` {rule}");
+            setup.require(&[Delivery::Plain]).map_err(explain)?;
+        }
+        Ok(Box::new(sink::TopicWriter::new(setup.delivery, self.partitions)))
     }
 }

@@ -3,6 +3,7 @@
 
 #[doc(hidden)]
 pub mod bugs;
+pub mod checker;
 pub mod debezium;
 mod lookup;
 pub mod model;

@@ -7,10 +7,13 @@
 //! and a checkpoint number, and a writer skips the files up to its last number in the table
 //! (Iceberg's `flink.max-committed-checkpoint-id`, Paimon's `filterAndCommit`).
 //!
+//! In a table with a key, the last change of each key decides, and `-U` deletes like `-D` (Paimon's
+//! engine `deduplicate`). An idempotent sink merges each batch at once, like Delta's `MERGE`.
+//!
 //! The rules were recorded from Paimon 2.1 and Iceberg 1.12, with one sink task. Differences: each
-//! task commits its own files, where Flink has one committer for all. Tables only append, and
-//! snapshots never expire. Checkpoint numbers never return, so the losses of real sinks after a
-//! restore of an older savepoint do not occur.
+//! task commits its own files, where Flink has one committer for all. Snapshots never expire.
+//! Checkpoint numbers never return, so the losses of real sinks after a restore of an older
+//! savepoint do not occur.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -53,12 +56,16 @@ impl Connector for TableFormatSettings {
         )
     }
 
+    fn merges_upserts(&self) -> bool {
+        true
+    }
+
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
         if self.file_rows == 0 {
             return Err("its `file-rows` is 0, and must be at least 1".into());
         }
         let writer = writer::TableWriter::new(self.file_rows as usize);
-        setup.writer(&[Delivery::Transactional], writer)
+        setup.writer(&[Delivery::Transactional, Delivery::Idempotent], writer)
     }
 
     fn checker(&self, topology: &Arc<Topology>, _: ServiceId) -> Option<Box<dyn ServiceChecker>> {

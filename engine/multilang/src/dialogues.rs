@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_api::ids::TaskId;
+use stormglass_api::ids::{Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
@@ -34,9 +34,10 @@ pub(crate) enum Fact {
     /// A real Storm would have ended the worker.
     Defect(String),
     Unanchored(Arc<Vec<Value>>),
-    /// A spout has read a record, and taken a new tuple or not. `unreplayed` has failed earlier.
+    /// A spout has read a record. `unreplayed` has failed earlier.
     Read {
-        is_new: bool,
+        /// The record, if it carries a new tuple.
+        carrier: Option<Root>,
         unreplayed: Option<Arc<Vec<Value>>>,
         /// Number of failed tuples that the spout has not emitted again.
         failed: usize,
@@ -64,8 +65,9 @@ pub(crate) struct Life {
     defects: BTreeSet<String>,
     /// The tuples that a bolt has emitted without an anchor.
     pub(crate) unanchored: Vec<Arc<Vec<Value>>>,
-    /// Number of new tuples of a spout, and the time of the last one.
-    taken: (u64, Instant),
+    /// The record of each new tuple of a spout.
+    carriers: Vec<Root>,
+    last_taken: Instant,
     pub(crate) unreplayed: Option<Arc<Vec<Value>>>,
     pub(crate) unreplayed_count: usize,
 }
@@ -123,7 +125,8 @@ impl ChildJournal {
                 times: Vec::new(),
                 defects: BTreeSet::new(),
                 unanchored: Vec::new(),
-                taken: (0, at),
+                carriers: Vec::new(),
+                last_taken: at,
                 unreplayed: None,
                 unreplayed_count: 0,
             }),
@@ -133,10 +136,12 @@ impl ChildJournal {
             }
             (Fact::Defect(text), Some(life)) => drop(life.defects.insert(text.clone())),
             (Fact::Unanchored(tuple), Some(life)) => life.unanchored.push(Arc::clone(tuple)),
-            (Fact::Read { is_new, unreplayed, failed }, Some(life)) => {
+            (Fact::Read { carrier, unreplayed, failed }, Some(life)) => {
                 life.unreplayed_count = *failed;
-                let (taken, _) = life.taken;
-                life.taken = if *is_new { (taken + 1, at) } else { life.taken };
+                if let Some(root) = carrier {
+                    life.carriers.push(*root);
+                    life.last_taken = at;
+                }
                 life.unreplayed.clone_from(unreplayed);
             }
             (_, None) => unreachable!("a child reports its start first"),
@@ -241,12 +246,18 @@ impl ChildJournal {
 
     /// Returns the number of new tuples of a spout's last children, and the time of the last one.
     pub fn taken(&self, spout: &Component) -> (u64, Instant) {
-        let taken = self.last_lives(spout).map(|life| life.taken);
+        let taken =
+            self.last_lives(spout).map(|life| (life.carriers.len() as u64, life.last_taken));
         taken.fold((0, Instant::ZERO), |(sum, last), (count, at)| (sum + count, last.max(at)))
+    }
+
+    /// Returns the record that has carried each of those tuples.
+    pub fn carriers(&self, spout: &Component) -> impl Iterator<Item = Root> {
+        self.last_lives(spout).flat_map(|life| life.carriers.iter().copied())
     }
 
     /// Returns the number of new tuples of all spouts so far.
     pub fn progress(&self) -> u64 {
-        self.lives.iter().map(|life| life.taken).map(|(count, _)| count).sum()
+        self.lives.iter().map(|life| life.carriers.len() as u64).sum()
     }
 }

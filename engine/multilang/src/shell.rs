@@ -409,7 +409,10 @@ impl Spout for ShellSpout {
         let next = if is_new { self.fresh.pop_front() } else { self.replays.pop_front() };
         self.taken += u64::from(is_new);
         let unreplayed = self.failed.first().map(|(_, values)| Arc::clone(values));
-        report(host, Fact::Read { is_new, unreplayed, failed: self.failed.len() });
+        report(
+            host,
+            Fact::Read { carrier: is_new.then_some(root), unreplayed, failed: self.failed.len() },
+        );
         let Some((Routed { stream, values, tasks, .. }, id)) = next else { return Ok(()) };
         self.pending.extend(id.map(|id| (root, (id, Arc::clone(&values)))));
         host.emit_to_tasks(tasks, id.map(|_| host.current()).as_slice(), &stream, &values);

@@ -1,6 +1,8 @@
 //! Planted bugs of the checkpoint store.
 
 stormglass_api::planted_bugs! {
+    PING_HIDES_DISK = "ping-hides-disk" from "a health check that touches no disk":
+        "a store whose disk hangs answers pings, so that writers keep waiting for it",
     ROT_OVERLOOKED = "rot-overlooked" from "a scan of names, not of contents":
         "a store that verifies a replica checks only that it exists",
     FILE_NAME_NOT_SYNCED = "file-name-not-synced" from "braft#254":

@@ -1,8 +1,12 @@
 //! Planted bugs of the coordinator.
 
 stormglass_api::planted_bugs! {
+    DROPPED_WORKER_FORGOTTEN = "dropped-worker-forgotten" from "an earlier version of this engine":
+        "the leader does not cancel the tasks of a worker that a rebalance has dropped",
     HEARTBEAT_BY_SECOND = "heartbeat-by-second" from "storm#8419":
         "a heartbeat counts only if it arrives in another second than the last one",
+    RESCALE_AWAITS_CHECKPOINT = "rescale-awaits-checkpoint" from "what FLIP-461 must avoid":
+        "a rebalance waits for a checkpoint in a job that takes none",
     SAVEPOINT_NOT_RESTORED = "savepoint-not-restored" from "FLINK-10354":
         "a restart ignores a savepoint although sinks have committed up to it",
     DEPOSED_CLEANS_UP = "deposed-cleans-up" from "FLINK-25486":

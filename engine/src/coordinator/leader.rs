@@ -192,6 +192,15 @@ impl Leader {
                     let term = env.log.replica.term();
                     env.cx.send(from, Message::Leader { term });
                 }
+                // No deployment replaces the tasks of a worker that the assignment has dropped.
+                if generation > Generation(0)
+                    && generation.max(dismissed) < env.generation()
+                    && granted_incarnation(env.log, from).is_none()
+                    && !env.cx.bug(bugs::DROPPED_WORKER_FORGOTTEN)
+                {
+                    let cancel = Message::Cancel { generation, spared: Default::default() };
+                    env.send(env.job.workers.get(&from).copied(), cancel);
+                }
             }
             Message::SupervisorHeartbeat { sent } => {
                 self.staffing.on_supervisor_heartbeat(from, sent, env);
@@ -240,6 +249,12 @@ impl Leader {
             Message::Shutdown => {
                 self.staffing.suspect(peer, Suspicion::Shutdown, env);
                 self.reconcile(env);
+            }
+            Message::LeaveGroup { generation } => {
+                if generation == env.generation() && env.job.stage != Stage::Deciding {
+                    self.staffing.suspect_registered(peer, Suspicion::PollIntervalExceeded, env);
+                    self.reconcile(env);
+                }
             }
             Message::Load(load) => drop(self.staffing.meter.on_report(peer, (*load).clone())),
             Message::FenceRaised { generation } => self.on_fence_raised(peer, generation, env),
@@ -555,6 +570,7 @@ impl Leader {
                 self.recovery.request_checkpoint(env);
             }
             Decision::Fail => self.count_failure(env),
+            Decision::Reassign(_) if self.staffing.awaits_session(&slots, env) => {}
             Decision::Reassign(workers) => self.reassign(&workers, env),
         }
     }

@@ -57,6 +57,8 @@ pub(super) struct Slot {
     pub(super) held_until: Instant,
     /// Whether the connection is lost, and the worker is suspected at `held_until`.
     pub(super) is_unreachable: bool,
+    /// In a consumer group: the time at which the session of the suspected worker ends.
+    session_end: Instant,
 }
 
 impl WorkerPool {
@@ -87,6 +89,7 @@ impl WorkerPool {
                 is_reported_lost: false,
                 held_until: Instant::ZERO,
                 is_unreachable: false,
+                session_end: Instant::ZERO,
             });
         }
     }
@@ -178,6 +181,9 @@ impl WorkerPool {
             return;
         }
         slot.suspected = Some((env.cx.now(), reason));
+        if env.cluster().max_poll_interval.is_some() {
+            slot.session_end = slot.heartbeats.deadline(&env.cluster().control.detector);
+        }
         env.job.survivors.fail_worker(node, &env.log.cluster);
         if core::mem::take(&mut self.is_load_rebalance) | core::mem::take(&mut self.is_scale_out) {
             // A generation that is broken is replaced, whether or not there is a better one.
@@ -200,6 +206,17 @@ impl WorkerPool {
         for (node, slot) in self.slots.iter_mut() {
             slot.is_reported_lost |= ready.contains(node);
         }
+    }
+
+    /// Whether a lost member of the consumer group still has its tasks. Kafka waits for the end of
+    /// its session, even if its connection has closed and a new process has joined.
+    pub(super) fn awaits_session(&self, slots: &[SlotFacts], env: &Env) -> bool {
+        use Suspicion::{ConnectionLost, Reincarnated};
+        slots.iter().any(|slot| {
+            matches!(slot.suspected, Some((_, ConnectionLost | Reincarnated)))
+                && !slot.same_incarnation
+                && env.cx.now() < self.slots[&slot.node].session_end
+        })
     }
 
     /// Whether no worker is suspected and no rebalance is pending.
@@ -229,6 +246,8 @@ impl WorkerPool {
         let assignment = env.metadata().assignment();
         let granted: SortedMap<NodeId, u32> = assignment
             .map_or_else(SortedMap::new, |assignment| assignment.workers.iter().copied().collect());
+        // The batches in flight have failed with the last leader, and only a restart repeats them.
+        let can_adopt = !env.cluster().has_commit_phase();
         let facts = |node: &NodeId, usable: bool| {
             let slot = &self.slots[node];
             let granted = granted.get(node).copied();
@@ -240,7 +259,9 @@ impl WorkerPool {
                 ready: env.job.workers.contains_key(node) || now < slot.held_until,
                 assigned: granted.is_some(),
                 same_incarnation,
-                runs_generation: granted == Some(slot.incarnation) && slot.running == current,
+                runs_generation: can_adopt
+                    && granted == Some(slot.incarnation)
+                    && slot.running == current,
                 suspected: slot.suspected,
                 supervised: live_machines.binary_search(&node.machine).is_ok(),
             }
@@ -335,7 +356,8 @@ impl WorkerPool {
         let workers = &self.blocklist.allowed(workers)[..];
         let (topology, goal) = (&log.cluster.topology, log.metadata.goal());
         let components = topology.components().iter().map(|component| {
-            let executors = goal.executors.get(&component.id).copied();
+            let initial = log.cluster.executors.get(&component.id);
+            let executors = goal.executors.get(&component.id).or(initial).copied();
             (component.parallelism, executors.unwrap_or(component.parallelism))
         });
         let executors = schedule::executors(&components.collect::<Vec<_>>());

@@ -117,7 +117,7 @@ impl TaskRecovery for AckingTask {
         let restore = env.deployment.restore.as_ref();
         let part = restore.map(|(completed, _)| &completed.parts[runtime.id.index()]);
         let component = env.component(runtime.id);
-        match part.filter(|part| !part.files.is_empty()) {
+        match part.filter(|part| !part.files.is_empty() && !env.bug_skips_state(runtime.id)) {
             Some(_) if States::restores_lazily(component, env) => {
                 let snapshot = States::empty_snapshot(component);
                 let fits = self.restore(snapshot, runtime, env);

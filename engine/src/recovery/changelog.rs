@@ -8,6 +8,10 @@
 //! first to arrive counts. Sources depend on timing, so a source replica that comes second restarts
 //! from the position of the first. When a worker is lost, the other replicas are already running.
 //!
+//! In a *consumer group*, a thread polls up to `flow.fetch` records and then processes them. If
+//! that outlasts the poll interval, it leaves the group: it commits nothing more, its task loses
+//! its state (`TaskMigratedException`), and a new generation follows.
+//!
 //! This is the task half; a service like Kafka stores the topics. The
 //! coordinator has no part in this mechanism.
 
@@ -16,10 +20,10 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
 use stormglass_cluster::cluster::Recovery;
-use stormglass_cluster::message::Data;
 use stormglass_cluster::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
+use stormglass_cluster::message::{Data, Message};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
@@ -27,7 +31,7 @@ use stormglass_cluster::probes::Probe;
 use stormglass_sim::time::Span;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::task::changelog_progress::ChangelogProgress;
+use crate::task::changelog_progress::{ChangelogProgress, OpenPoll};
 use crate::task::links::{Env, TaskResult};
 use crate::task::local_changelog::{self, LocalChangelog};
 use crate::task::restore::load_received;
@@ -49,10 +53,13 @@ pub(crate) struct ChangelogTask {
     is_timer_set: bool,
     /// Whether another worker runs the task and this replica only follows its changelog.
     is_standby: bool,
+    has_left_group: bool,
     /// The subscription, until a broker has answered it.
     subscription: Option<ChangelogRequest>,
     /// Number of brokers that have refused the subscription, because they do not lead.
     refusals: usize,
+    /// Whether a running task looks for the new leader of its topics, and holds its commits back.
+    is_reconnecting: bool,
 }
 
 impl ChangelogTask {
@@ -61,6 +68,9 @@ impl ChangelogTask {
         let mut client = env.changelog_client(task);
         let broker = client.nodes()[self.refusals % client.nodes().len()];
         if let ChangelogRequest::Commit(transaction) = &request {
+            if self.is_reconnecting {
+                return;
+            }
             transaction.packets(packet_size).for_each(|packet| client.send_to(broker, packet));
         }
         client.send_to(broker, request);
@@ -70,7 +80,11 @@ impl ChangelogTask {
     /// Source replicas always reload, because only one is ahead.
     fn subscribe(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let (task, is_replicated) = (runtime.id, env.cluster.recovery.is_active_replication());
-        if has_expired(runtime, env) {
+        let is_lost = is_poll_overdue(runtime, env);
+        runtime.progress.iter_mut().for_each(|progress| progress.poll = None);
+        if is_lost {
+            close_lost_task(runtime, env);
+        } else if has_expired(runtime, env) {
             env.cx.probe(Probe::TransactionExpired);
             replace_runtime(runtime, env);
         } else if runtime.progress.is_none()
@@ -103,6 +117,21 @@ impl ChangelogTask {
         self.send(task, request, env);
     }
 
+    /// Subscribes from the position that the task has reached. A restore cannot be resumed.
+    fn reconnect(&self, runtime: &TaskRuntime, env: &mut Env) {
+        let Some(progress) = runtime.progress.as_ref().filter(|_| runtime.is_ready()) else {
+            return env.changelog_client(runtime.id).fail_job();
+        };
+        let (standby, local) = (self.is_standby, env.cluster.state.backend.is_local());
+        let retained = Some(RetainedTaskState {
+            incarnation: progress.incarnation,
+            // An active task computes its transactions itself.
+            transactions: if standby { progress.transactions } else { u64::MAX },
+            next_batch: progress.next_batch,
+        });
+        self.send(runtime.id, ChangelogRequest::Subscribe { retained, standby, local }, env);
+    }
+
     /// Collects the task's output, and commits or schedules a commit if anything has changed.
     fn collect_output(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let is_active = runtime.is_ready() && !self.is_standby;
@@ -118,20 +147,54 @@ impl ChangelogTask {
         };
         let has_changes =
             moved || progress.consumed != progress.committed || !progress.emitted.is_empty();
-        if !has_changes || self.is_timer_set {
+        if !has_changes {
+            return;
+        }
+        progress.opened_at.get_or_insert(env.cx.elapsed());
+        if self.is_timer_set {
             return;
         }
         let interval = env.cluster.recovery.commit_interval().unwrap_or_default();
-        if interval.is_zero() {
+        // Only a timer tells a member of a group how long its work has taken.
+        if interval.is_zero() && env.cluster.max_poll_interval.is_none() {
             return self.commit(runtime, env);
         }
-        progress.opened_at.get_or_insert(env.cx.elapsed());
         self.is_timer_set = true;
         env.set_timer(runtime.id, interval, TaskTimer::Commit);
     }
 
+    /// Leaves the group if the poll is overdue. Otherwise commits and polls, if these are due.
+    fn between_batches(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        if env.cluster.max_poll_interval.is_none() {
+            return;
+        }
+        let (is_ready, is_overdue) = (runtime.is_ready(), is_poll_overdue(runtime, env));
+        let Some(progress) = &mut runtime.progress else { return };
+        progress.poll.take_if(|poll| poll.tuples == 0 && !is_overdue);
+        if !is_ready {
+            return;
+        }
+        if is_overdue {
+            return self.leave_group(runtime.id, env);
+        }
+        let interval = env.cluster.recovery.commit_interval().unwrap_or_default();
+        if progress.opened_at.is_some_and(|at| env.cx.elapsed().since(at) > interval) {
+            self.commit(runtime, env);
+        }
+    }
+
+    fn leave_group(&mut self, task: TaskId, env: &mut Env) {
+        if !core::mem::replace(&mut self.has_left_group, true) {
+            env.send_to_coordinator(Message::LeaveGroup { generation: env.generation });
+            env.changelog_client(task).fail_job();
+        }
+    }
+
     /// Commits the task's input, state changes and output since its last transaction.
-    fn commit(&self, runtime: &mut TaskRuntime, env: &mut Env) {
+    fn commit(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        if is_poll_overdue(runtime, env) {
+            return self.leave_group(runtime.id, env);
+        }
         if has_expired(runtime, env) {
             return env.changelog_client(runtime.id).fail_job();
         }
@@ -205,8 +268,16 @@ impl TaskRecovery for ChangelogTask {
             return;
         }
         match (&env.cluster.recovery, &mut runtime.progress) {
-            (Recovery::Changelog(settings), Some(progress)) if !settings.hand_over.is_zero() => {
+            // A busy member of a group joins again when its thread is free.
+            (Recovery::Changelog(settings), Some(progress))
+                if !settings.hand_over.is_zero() || progress.poll.is_some() =>
+            {
                 progress.is_handing_over = true;
+                if let Some(poll) = &mut progress.poll {
+                    // The hand-over belongs to the next poll.
+                    poll.tuples = 0;
+                    env.set_timer(task, Span::ZERO, TaskTimer::GroupPoll);
+                }
                 env.set_timer(task, settings.hand_over, TaskTimer::Commit);
             }
             _ => self.subscribe(runtime, env),
@@ -244,6 +315,12 @@ impl TaskRecovery for ChangelogTask {
         read.missed.iter().for_each(|transaction| apply_transaction(transaction, runtime, env));
         let task = runtime.id;
         let Some(progress) = &mut runtime.progress else { return false };
+        let has_reconnected = core::mem::take(&mut self.is_reconnecting);
+        if has_reconnected && !self.is_standby && read.first_batch > progress.next_batch {
+            // Another replica has consumed batches that this one lacks, so it needs that state.
+            env.changelog_client(task).fail_job();
+            return false;
+        }
         let was_standby = is_starting && progress.incarnation == TaskIncarnation::default();
         let is_new = read.state.is_some() || !read.missed.is_empty() || was_standby;
         let confirmed = progress.unconfirmed.iter().take_while(|write| write.number < read.durable);
@@ -270,11 +347,13 @@ impl TaskRecovery for ChangelogTask {
             progress.emitted.clear();
             progress.opened_at = None;
         }
-        if is_starting {
+        if is_starting || has_reconnected {
             // Resend the unconfirmed transactions; the receiver recognizes duplicates.
             for transaction in &progress.unconfirmed {
                 self.send(task, ChangelogRequest::Commit(transaction.clone()), env);
             }
+        }
+        if is_starting {
             progress.next_batch = progress.consumed.batches;
             runtime.become_ready(None, env);
         }
@@ -296,15 +375,16 @@ impl TaskRecovery for ChangelogTask {
         true
     }
 
-    /// Tries the next broker until one has answered. Later, transactions may have been lost, so a
-    /// new generation is required.
+    /// Tries the next broker until one has answered. Losing a sole broker ends the generation.
     fn on_changelog_lost(&mut self, task: TaskId, env: &mut Env) {
         let mut client = env.changelog_client(task);
-        if self.subscription.is_none() || client.nodes().len() == 1 {
+        if client.nodes().len() == 1 {
             return client.fail_job();
         }
         self.refusals += 1;
-        env.set_timer(task, SUBSCRIBE_DELAY, TaskTimer::Commit);
+        self.is_reconnecting = self.subscription.is_none();
+        let timer = if self.is_reconnecting { TaskTimer::Resubscribe } else { TaskTimer::Commit };
+        env.set_timer(task, SUBSCRIBE_DELAY, timer);
     }
 
     fn on_timer(
@@ -313,7 +393,11 @@ impl TaskRecovery for ChangelogTask {
         runtime: &mut TaskRuntime,
         env: &mut Env,
     ) -> TaskResult<Woken> {
-        if let TaskTimer::Commit = timer {
+        if timer == TaskTimer::GroupPoll {
+            self.between_batches(runtime, env);
+        } else if timer == TaskTimer::Resubscribe {
+            self.reconnect(runtime, env);
+        } else if timer == TaskTimer::Commit {
             self.is_timer_set = false;
             let progress = runtime.progress.as_mut();
             let was_blocked = progress.is_some_and(|it| core::mem::take(&mut it.is_handing_over));
@@ -334,9 +418,23 @@ impl TaskRecovery for ChangelogTask {
 
     fn on_records_read(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         self.collect_output(runtime, env);
+        if self.is_timer_set {
+            // A source processes all records of a poll at once.
+            take_from_poll(0, runtime, env);
+        }
     }
 
-    fn on_batch_executed(&mut self, data: &Data, runtime: &mut TaskRuntime, _: &mut Env) {
+    fn may_execute(&self) -> bool {
+        !self.has_left_group
+    }
+
+    fn before_batch(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> TaskResult {
+        self.between_batches(runtime, env);
+        Ok(())
+    }
+
+    fn on_batch_executed(&mut self, data: &Data, runtime: &mut TaskRuntime, env: &mut Env) {
+        take_from_poll(data.batch.len(), runtime, env);
         if let Some(progress) = &mut runtime.progress {
             progress.consumed.batches += 1;
             progress.consumed.tuples += data.batch.len() as u64;
@@ -357,6 +455,41 @@ fn is_source(role: &Role) -> bool {
 fn has_expired(runtime: &TaskRuntime, env: &Env) -> bool {
     let opened_at = runtime.progress.as_ref().and_then(|progress| progress.opened_at);
     opened_at.is_some_and(|at| env.cx.elapsed().since(at) > env.cluster.sink.transaction_timeout)
+}
+
+/// Counts executed tuples against the open poll of a group's member, or against a new one.
+fn take_from_poll(tuples: usize, runtime: &mut TaskRuntime, env: &mut Env) {
+    let Some(interval) = env.cluster.max_poll_interval else { return };
+    let open = runtime.progress.as_ref().and_then(|progress| progress.poll);
+    let mut poll = open.unwrap_or_else(|| {
+        let queued: usize = runtime
+            .inputs()
+            .map_or(0, |inputs| inputs.queued_from(0).map(|(_, data)| data.batch.len()).sum());
+        let tuples = (tuples + queued).min(env.cluster.flow.fetch as usize);
+        OpenPoll { deadline: env.cx.elapsed() + interval, tuples }
+    });
+    poll.tuples = poll.tuples.saturating_sub(tuples);
+    if poll.tuples == 0 {
+        env.set_timer(runtime.id, Span::ZERO, TaskTimer::GroupPoll);
+    }
+    runtime.progress.iter_mut().for_each(|progress| progress.poll = Some(poll));
+}
+
+fn is_poll_overdue(runtime: &TaskRuntime, env: &Env) -> bool {
+    let poll = runtime.progress.as_ref().and_then(|progress| progress.poll);
+    poll.is_some_and(|poll| env.cx.elapsed() > poll.deadline)
+}
+
+/// Drops the state of a task whose thread has left the group, since it has uncommitted changes.
+fn close_lost_task(runtime: &mut TaskRuntime, env: &mut Env) {
+    env.cx.probe(Probe::PartitionsLost);
+    match &mut runtime.progress {
+        Some(progress) if progress.is_dirty() && env.cx.bug(bugs::LOST_TASK_KEEPS_STATE) => {
+            progress.consumed = progress.committed;
+            progress.emitted.clear();
+        }
+        _ => replace_runtime(runtime, env),
+    }
 }
 
 /// Drops all state of a task.
@@ -386,6 +519,9 @@ fn restore_state(durable: u64, state: &TopicState, runtime: &mut TaskRuntime, en
                 && env.cx.bug(bugs::RESTORE_CUT_SHORT)
             {
                 snapshot.groups = all_but_last.into();
+            }
+            if !snapshot.groups.is_empty() && env.bug_skips_state(task) {
+                snapshot.groups = Vec::new().into();
             }
             bolt.states.restore_changelog(&snapshot, component, env)
         }

@@ -10,6 +10,7 @@
 
 use stormglass_sim::time::Span;
 
+use crate::coordinator::bugs;
 use crate::coordinator::env::{Env, TimerKind};
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
@@ -22,7 +23,9 @@ pub(crate) struct NoCommits;
 impl CoordinatorRecovery for NoCommits {
     /// A generation can be replaced at any time.
     fn request_checkpoint(&mut self, env: &mut Env) {
-        env.set_timer(Span::ZERO, REPLACE_TIMER);
+        if !env.cx.bug(bugs::RESCALE_AWAITS_CHECKPOINT) {
+            env.set_timer(Span::ZERO, REPLACE_TIMER);
+        }
     }
     fn on_timer(&mut self, token: u64, _: &mut Env) -> CoordinatorAction {
         if token == REPLACE_TIMER {

@@ -372,9 +372,14 @@ fn on_time_mark(
         if !forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
         }
-    } else if cx.outbox.must_repeat_end && mark == WatermarkEvent::Watermark(END) {
-        cx.outbox.must_repeat_end = false;
-        cx.emit_mark(mark);
+    } else if mark == WatermarkEvent::Watermark(END)
+        && let Some(inputs) = &mut cx.outbox.end_to_repeat
+    {
+        inputs.on_event(from, mark, |_| false);
+        if inputs.watermark() == END {
+            cx.outbox.end_to_repeat = None;
+            cx.emit_mark(mark);
+        }
     }
     status.into_iter().for_each(|status| cx.emit_mark(status));
     cx.outbox.ack_executed(head, from);

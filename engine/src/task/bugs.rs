@@ -3,6 +3,8 @@
 stormglass_api::planted_bugs! {
     RESTORE_ONE_TOO_FAR = "restore-one-too-far" from "an off-by-one error":
         "after a restore, a source skips one record",
+    ONE_STATE_PER_EXECUTOR = "one-state-per-executor" from "Storm's namespace for each task":
+        "without checkpoints, only the first task of an executor gets its state after a rescale",
     LOCAL_STATE_UNCHECKED = "local-state-unchecked" from "KAFKA-7192":
         "a task restores files from its local disk without checking that they belong to the \
          checkpoint",

@@ -33,10 +33,20 @@ pub(crate) struct ChangelogProgress {
     pub(crate) unconfirmed: VecDeque<Arc<TaskTransaction>>,
     /// Time at which the open transaction began, if there is one.
     pub(crate) opened_at: Option<Instant>,
+    /// In a consumer group: the last poll, until the thread is free for the next one.
+    pub(crate) poll: Option<OpenPoll>,
     /// Whether a new assignment blocks the task.
     pub(crate) is_handing_over: bool,
     /// Copy of the changelog on the local disk, if any.
     pub(crate) local: Option<LocalChangelog>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OpenPoll {
+    /// Time after which the thread is no longer a member.
+    pub(crate) deadline: Instant,
+    /// Number of polled tuples that are not executed yet.
+    pub(crate) tuples: usize,
 }
 
 impl ChangelogProgress {

@@ -203,6 +203,11 @@ impl<'a, 'b> Env<'a, 'b> {
         self.assignment.lane_of(task)
     }
 
+    /// Planted bug: a task that shares the thread of another does not get its state.
+    pub(crate) fn bug_skips_state(&mut self, task: TaskId) -> bool {
+        self.lane(task).0 != task.0 && self.cx.bug(super::bugs::ONE_STATE_PER_EXECUTOR)
+    }
+
     /// Returns the thread that receives data for a task. With unaligned checkpoints this is the
     /// main thread, because a barrier would go unnoticed in the queue of a busy task.
     pub(crate) fn data_lane(&self, task: TaskId) -> Lane {

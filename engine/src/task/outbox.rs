@@ -1,5 +1,6 @@
 //! The emitting side of a task: routing and batching.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -7,6 +8,7 @@ use alloc::vec::Vec;
 use stormglass_api::grouping::{Locality, Route, Router, RouterContext};
 use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
 use stormglass_api::planted::RareEvent;
+use stormglass_api::time::task_watermark::WatermarkValve;
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
 use stormglass_api::value::Value;
@@ -74,8 +76,9 @@ pub(crate) struct Outbox {
     firing_timers: u64,
     /// Whether the last execution fired timers.
     has_timer_results: bool,
-    /// Whether a bolt sent its final watermark in an older generation, so that it may be lost.
-    pub(crate) must_repeat_end: bool,
+    /// Event time by the marks of this generation alone, if a bolt sent its final watermark in an
+    /// older one. It may be lost, so it is sent again when all channels have ended again.
+    pub(crate) end_to_repeat: Option<Box<WatermarkValve>>,
     calls: PendingCalls,
     /// Sequence number of the last executed tuple, within this task and generation.
     pub(crate) executed: u64,

@@ -123,9 +123,12 @@ impl TaskRuntime {
         match (&mut self.role, previous.role) {
             (Role::Source(source), Role::Source(before)) => source.continue_from(*before, env),
             (Role::Bolt(bolt), Role::Bolt(before)) => {
+                if env.cluster.recovery.acking().is_some()
+                    && before.states.clock.as_ref().is_some_and(|clock| clock.watermark() == END)
+                {
+                    self.outbox.end_to_repeat = bolt.states.clock.take().map(Box::new);
+                }
                 (bolt.bolt, bolt.states) = (before.bolt, before.states);
-                self.outbox.must_repeat_end = env.cluster.recovery.acking().is_some()
-                    && bolt.states.clock.as_ref().is_some_and(|clock| clock.watermark() == END);
             }
             _ => {}
         }

@@ -20,6 +20,7 @@ use super::inputs::Inputs;
 use super::links::Env;
 use crate::task::bugs;
 
+mod held_batches;
 mod two_phase_commit;
 
 use two_phase_commit::ConnectorSink;
@@ -44,11 +45,11 @@ enum Output {
 impl Sink {
     pub(crate) fn new(task: TaskId, inputs: Inputs, delivery: Delivery, cluster: &Cluster) -> Self {
         let recovery = &cluster.recovery;
-        let (delivery, topology) = (recovery.effective_delivery(delivery), &cluster.topology);
+        let delivery = recovery.effective_delivery(delivery);
         let writer = if recovery.commit_interval().is_some() {
             Output::Topic(TransactionRecords::default())
         } else {
-            Output::Connector(Box::new(ConnectorSink::new(task, delivery, topology)))
+            Output::Connector(Box::new(ConnectorSink::new(task, delivery, cluster)))
         };
         Sink { task, inputs, writer }
     }

@@ -287,9 +287,11 @@ impl Source {
 
     /// Starts reading the batch after a completed checkpoint. Returns false if the task has no
     /// partitions.
-    pub(crate) fn begin_batch(&mut self, after: Option<CheckpointId>, now: Instant) -> bool {
-        self.batch_started_at = Some(now).filter(|_| !self.positions.is_empty());
+    pub(crate) fn begin_batch(&mut self, after: Option<CheckpointId>, env: &Env) -> bool {
+        self.batch_started_at = Some(env.cx.now()).filter(|_| !self.positions.is_empty());
         if let Some(ends) = &mut self.batch_ends {
+            // With a commit phase, only a restart repeats a batch.
+            let after = if env.cluster.has_commit_phase() { ends.last_checkpoint() } else { after };
             ends.begin(after, &self.positions);
         }
         self.batch_started_at.is_some()

@@ -17,6 +17,10 @@ pub(crate) enum TaskTimer {
     Tick = 7,
     /// Commit a source's offsets, or the task's transaction.
     Commit = 8,
+    /// The thread has processed the records of its last poll of the consumer group.
+    GroupPoll = 29,
+    /// Look for the new leader of the task's topics.
+    Resubscribe = 30,
     Alignment = 10,
     ProcessingTime = 11,
     /// Resend reads of other components' state.
@@ -91,6 +95,8 @@ impl Token {
                     Acks,
                     Tick,
                     Commit,
+                    GroupPoll,
+                    Resubscribe,
                     Alignment,
                     ProcessingTime,
                     Reads,

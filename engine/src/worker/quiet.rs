@@ -16,7 +16,8 @@ impl Worker {
         let source = |task| self.sources().find(|source| source.task == task);
         let mut trackers = self.sources().filter_map(|source| source.tracker.as_ref());
         match (Token::unpack(token), self.cluster.recovery.acking()) {
-            (Token::Heartbeat, _) => TimerRole::Heartbeat,
+            // No leader answers the worker of a supervisor that has left.
+            (Token::Heartbeat | Token::FindLeader, _) => TimerRole::Heartbeat,
             (Token::EndOfInput, _) => TimerRole::Poll,
             (Token::Client(task, ..), _) => {
                 source(task).map_or(TimerRole::Deadline, Source::reader_timer_role)

@@ -252,6 +252,7 @@ fn wait_lines(setup: &Setup, violation: &Violation, names: &Names<'_>) -> Vec<Li
             | Wait::Start
             | Wait::Restart
             | Wait::Operation { .. }
+            | Wait::BatchCommit { .. }
             | Wait::Commit { is_complete: false, .. } => LineKind::Control,
             _ => LineKind::Data,
         };

@@ -85,7 +85,9 @@ fn page(scenario: &Scenario, plan: &Plan, terminal: Terminal) -> String {
     }
     for operation in &plan.operations {
         let at = operation.at.since(Instant::ZERO);
-        out.push_str(&format!("\n  {at}: operator requests {}\n", operation.operation.name()));
+        out.push_str(&format!("\n  {at}: operator requests {}", operation.operation.name()));
+        out.extend(operation.step.iter().map(|step| format!(" at {step}")));
+        out.push('\n');
     }
     out
 }

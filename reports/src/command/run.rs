@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::Args;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Operation, OperationSpec, Override, Scenario, Time};
+use stormglass_format::scenario::{
+    Operation, OperationSpec, Override, RecoveryMechanism, Scenario, Time,
+};
 use stormglass_generators::DrawScenario;
 use stormglass_harness::help::heading;
 use stormglass_runner::verdict::Verdict;
@@ -64,7 +66,7 @@ pub struct RunArgs {
     /// Write the run as a case file for `replay`
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub case: Option<PathBuf>,
-    /// Stop with a savepoint halfway through the input and resume with a different parallelism;
+    /// Change the parallelism halfway through the input, with a savepoint or else by a rebalance;
     /// may be repeated
     #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with = "plan", value_parser = tasks_of)]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
@@ -102,7 +104,7 @@ fn tasks_of(text: &str) -> Result<(String, u16), &'static str> {
     Ok((component.trim().into(), tasks.trim().parse().map_err(|_| HELP)?))
 }
 
-/// Loads the scenario, to whose operations `--rescale` adds an upgrade.
+/// Loads the scenario, to whose operations `--rescale` adds one.
 fn load_job(args: &RunArgs, registry: &Registry) -> Result<(Scenario, files::Files), Diagnostic> {
     let (scenario, files) = files::load_job(&args.scenario, &args.settings, registry)?;
     files::note_missing_secrets(&scenario, registry);
@@ -111,22 +113,45 @@ fn load_job(args: &RunArgs, registry: &Registry) -> Result<(Scenario, files::Fil
     if args.rescale.is_empty() {
         return Ok((scenario, files));
     }
-    let tasks = args.rescale.iter().cloned().collect();
+    let mut settings = args.settings.clone();
+    if scenario.recovery == RecoveryMechanism::ActiveReplication {
+        settings.extend(spare_tasks(&scenario, &args.rescale, registry)?);
+    }
+    let operation = Operation::rescale(args.rescale.iter().cloned().collect(), scenario.recovery);
     let operations = if scenario.operations.is_empty() {
         let at = Time::Share(Between::just(Share::percent(50)));
-        vec![OperationSpec { at, operation: Operation::rescale(tasks), patience: None }]
+        vec![OperationSpec { at, on: None, operation, patience: None }]
     } else {
         // Only the times of a seed tell its place among the others.
         let mut setup =
             Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), args.seed)?;
         let middle = setup.scenario.pace.busy.middle(setup.input_duration());
-        setup.plan.add_rescale(tasks, middle);
+        setup.plan.add_rescale(operation, middle);
         setup.plan.operation_specs()
     };
     let operations = operations.iter().map(SettingsValue::write);
     let setting = Override::new("operation", SettingsTree::List(operations.collect()));
-    let settings = [&args.settings[..], &[setting.with_origin("--rescale")]].concat();
+    settings.push(setting.with_origin("--rescale"));
     files::load_job(&args.scenario, &settings, registry)
+}
+
+/// Returns the settings that give a job the tasks for a rescale, on as many threads as before.
+/// Such tasks stand for the hash ranges of VoltDB, which has many more of them than threads.
+fn spare_tasks(
+    scenario: &Scenario,
+    rescale: &[(String, u16)],
+    registry: &Registry,
+) -> Result<Vec<Override>, Diagnostic> {
+    let topology = scenario.topology(registry)?;
+    let mut settings = Vec::new();
+    for (name, tasks) in rescale {
+        if let Some(component) = topology.find(name).filter(|found| found.parallelism < *tasks) {
+            let threads = scenario.topology.executors.get(name).unwrap_or(&component.parallelism);
+            settings.push(Override::at(&["topology", "parallelism", name], tasks.write()));
+            settings.push(Override::at(&["topology", "executors", name], threads.write()));
+        }
+    }
+    Ok(settings)
 }
 
 /// # Errors

@@ -1,6 +1,7 @@
 //! The first line of a report: the claim that the checks have established, and its limits.
 
 use stormglass_api::operators::audit::KeySample;
+use stormglass_api::topology::{ComponentKind, Delivery};
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::fates::{Acceptance, Fate, FateEffect, FateRule};
@@ -25,7 +26,7 @@ impl Report<'_> {
     /// Returns the strongest statement that the checks support, for a run that holds.
     pub(super) fn claim(&self) -> String {
         let (guarantee, scope) =
-            (self.scenario.guarantee, super::assumptions::scope(&self.outcome.assumptions));
+            (self.weakest_guarantee(), super::assumptions::scope(&self.outcome.assumptions));
         let (records, delivery) = (count(self.outcome.flow.records), self.delivery_claim());
         let (verb, end) = if self.has_unchecked_end() {
             ("read", " up to the last commit")
@@ -65,7 +66,38 @@ impl Report<'_> {
                 notes.push(("fate", fates::describe(fate)));
             }
         }
+        notes.extend(self.spout_and_state().map(|text| ("batches", text)));
         notes
+    }
+
+    fn has_sums(&self) -> bool {
+        let mut kinds = self.topology.sinks().map(|sink| &sink.kind);
+        kinds.any(|kind| matches!(kind, ComponentKind::Sink(Delivery::Aggregating)))
+    }
+
+    /// Names the scenario's guarantee, or that of its aggregating sinks if it is weaker.
+    pub(super) fn weakest_guarantee(&self) -> &'static str {
+        let claimed = self.scenario.guarantee;
+        if !self.has_sums() {
+            return claimed.name();
+        }
+        let of_sums = self.scenario.micro_batches.guarantee();
+        of_sums.map_or("no guarantee", |of_sums| of_sums.max(claimed).name())
+    }
+
+    /// Describes the guarantee of the aggregating sinks, if there are any.
+    fn spout_and_state(&self) -> Option<String> {
+        let batches = self.has_sums().then_some(self.scenario.micro_batches)?;
+        let pair = format!("the {} spout and {} state", batches.spout, batches.state);
+        let harm = match batches.guarantee() {
+            Some(Guarantee::ExactlyOnce) => return Some(format!("{pair} promise exactly-once")),
+            Some(_) => "count records twice",
+            None => "lose records or count them twice",
+        };
+        Some(format!(
+            "{pair} can {harm}; exactly-once needs a transactional spout with a transactional or \
+             opaque state, or an opaque spout with an opaque state"
+        ))
     }
 
     /// Whether the result is compared with that of the same job without faults.

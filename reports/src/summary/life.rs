@@ -84,7 +84,7 @@ impl Report<'_> {
         } else {
             "leaves wrong state"
         };
-        let otherwise = format!("; otherwise {}", self.scenario.guarantee);
+        let otherwise = format!("; otherwise {}", self.weakest_guarantee());
         let scope =
             unless_empty(&otherwise, &super::assumptions::scope(&self.outcome.assumptions), "");
         let claim = format!("the upgrade {harm}, which is allowed{scope}");

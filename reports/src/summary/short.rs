@@ -1,7 +1,9 @@
 //! The short report of a run: the verdict, its remedy, all warnings, the faults, a few rows, and
 //! the command that repeats the run.
 
-use stormglass_format::scenario::{InputSource, PaceSource, RecordedPace, ScenarioScript};
+use stormglass_format::scenario::{
+    InputSource, Operation, PaceSource, RecordedPace, ScenarioScript,
+};
 use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_scenarios::outcome::{Quantiles, Verdict};
 use stormglass_sim::time::Span;
@@ -47,6 +49,7 @@ impl Report<'_> {
                 (self.cluster_facts(), TOPOLOGY_LINES)
             }
         };
+        facts.each("rescale", self.requested_rescales());
         facts.each("checked", self.expected_rows());
         page.add(facts);
         page.extend(self.statement_outputs());
@@ -125,6 +128,15 @@ impl Report<'_> {
             .extend(left_out.map(|input| (NoteKind::LeftOut, self.scenario.describe_input(input))));
         notes.extend(errors.map(|error| (NoteKind::Error, self.describe_error(error))));
         notes
+    }
+
+    fn requested_rescales(&self) -> Vec<String> {
+        let rescales = self.outcome.plan.operations.iter().filter(|planned| {
+            let Operation::Rebalance { executors, .. } = &planned.operation else { return false };
+            !executors.is_empty()
+        });
+        let due = rescales.filter(|planned| planned.at <= self.outcome.ended);
+        due.map(|planned| planned.operation.describe()).collect()
     }
 
     fn expected_rows(&self) -> Option<String> {

@@ -89,6 +89,20 @@ fn the_first_line_of_a_rescaled_run_is_about_both_halves() {
 }
 
 #[test]
+fn without_checkpoints_only_active_replication_gets_more_threads_than_its_tasks() {
+    let folder = Folder::new("rescale_beyond_tasks");
+    let rescale = |recovery| {
+        let job = ["run", "word-count", "--set", "input.words.count=600", "--set", "fault=[]"];
+        folder.run(&[&job[..], &["--set", recovery, "--rescale", "count=7"]].concat())
+    };
+    let (replicated, streams) =
+        (rescale("recovery=active-replication"), rescale("recovery=changelog"));
+    assert!(replicated.out.starts_with("holds"), "{replicated:?}");
+    assert!(replicated.out.contains("rebalance to 7 executors of count"), "{replicated:?}");
+    assert!(streams.err.contains("a running job keeps its tasks"), "{streams:?}");
+}
+
+#[test]
 #[ignore = "slow: a few seconds"]
 fn the_pause_of_a_rescale_counts_in_the_latency() {
     let folder = Folder::new("slow_rescale");

@@ -1,8 +1,6 @@
 //! Fault plans: the concrete faults of one seed, as data that can be printed, edited, shrunk and
 //! replayed. `stormglass-generators` creates them.
 
-use std::collections::BTreeMap;
-
 use stormglass_api::planted::RareEvent;
 use stormglass_sim::settings::{SettingsValue, settings};
 use stormglass_sim::time::{Instant, Span};
@@ -63,6 +61,9 @@ pub struct PlannedOperation {
     /// Time without a reply after which the operator abandons the request. If absent, never.
     #[setting(default)]
     pub patience: Option<Span>,
+    /// The step whose time has given `at`. In a saved plan it only informs.
+    #[setting(default)]
+    pub step: Option<PlannedEventTrigger>,
 }
 
 /// A fault whose random values have all been chosen.
@@ -133,9 +134,8 @@ pub struct Resolved {
 }
 
 impl Plan {
-    /// Adds an upgrade to these numbers of tasks in the `middle` of the input. If the job
-    /// ends before that, the upgrade comes halfway to its end.
-    pub fn add_rescale(&mut self, tasks: BTreeMap<String, u16>, middle: Span) {
+    /// Adds a rescale in the `middle` of the input, or halfway to an earlier end of the job.
+    pub fn add_rescale(&mut self, operation: Operation, middle: Span) {
         let middle = Instant::ZERO + middle;
         let end = self.operations.last().filter(|last| {
             last.at <= middle
@@ -146,8 +146,8 @@ impl Plan {
         });
         let at = end.map_or(middle, |end| Instant(end.at.nanos() / 2));
         let index = self.operations.partition_point(|other| other.at < at);
-        let operation = Operation::rescale(tasks);
-        self.operations.insert(index, PlannedOperation { at, operation, patience: None });
+        self.operations
+            .insert(index, PlannedOperation { at, operation, patience: None, step: None });
     }
 
     pub fn new(scenario: &str, seed: u64) -> Plan {

@@ -145,7 +145,8 @@ pub struct Scenario {
     pub guarantee: Guarantee,
     pub topology: TopologyChoice,
     /// Number of tasks per component with which the job begins. Halfway through the input, an
-    /// `upgrade` rescales it to those of `topology`.
+    /// `upgrade` rescales it to those of `topology`. Without checkpoints, these are executors, and
+    /// a `rebalance` does that.
     #[setting(default)]
     pub rescaled_from: BTreeMap<String, u16>,
     pub input: InputSettings,
@@ -203,7 +204,7 @@ pub struct Scenario {
     pub clock: ClockSettings,
     #[setting(default)]
     pub phases: Phases,
-    #[setting(default, not_drawn = "a run that reaches a limit is not judged")]
+    #[setting(default)]
     pub limits: LimitSettings,
     /// Accuracy of the cluster's simulated costs, as measured by `calibrate`. Figures show it.
     #[setting(default, not_drawn = "only figures show it")]
@@ -264,7 +265,7 @@ pub struct Scenario {
     #[setting(default, not_drawn = "it only abbreviates other keys")]
     pub base: Option<ScenarioBase>,
     /// Lets each seed generate a whole job with its input, cluster and faults: "any", "topology",
-    /// "query", "script", "shipped" or "life". The other keys of the scenario override its own.
+    /// "query", "script", "shipped", "life" or "tiny". The other keys override those of the job.
     #[setting(default, structural)]
     pub generate: Option<JobKind>,
     /// Random choices. For each, a seed picks one of several tables of keys, which overrides the
@@ -298,6 +299,8 @@ pub enum JobKind {
     Shipped,
     /// Any of these, with two to four deployments.
     Life,
+    /// Small jobs that enumerate operations, steps and pairs of SQL operators.
+    Tiny,
 }
 
 /// Default of `phases.lull`, the time that the job has to finish after the faults and the input.
@@ -358,6 +361,7 @@ impl Scenario {
         let document = origin.document().expect("it was written");
         let scenario = Scenario::read_tree(document).map_err(|error| origin.locate_error(error))?;
         let mut scenario = Scenario { origin, ..scenario };
+        scenario.use_group_heartbeats();
         if scenario.checkpoint.are_off() && scenario.has_default_restarts_of_flink() {
             scenario.restart_strategy = RestartStrategy::named("none");
         }
@@ -436,6 +440,16 @@ impl Scenario {
     pub fn may_repeat_updates(&self) -> bool {
         self.guarantee == Guarantee::AtLeastOnce
             && (self.recovery.uses_acking() || self.checkpoint.mode == Guarantee::AtLeastOnce)
+    }
+
+    /// Whether the coordinator orders the commit of each micro-batch.
+    pub fn has_commit_phase(&self) -> bool {
+        RecoveryMechanism::engine_config(self).has_commit_phase(&self.checkpoint)
+    }
+
+    /// Number of checkpoints that may fail in a row without a restart; `None` for any.
+    pub fn tolerated_failures(&self) -> Option<u32> {
+        if self.has_commit_phase() { Some(0) } else { self.checkpoint.tolerated_failures }
     }
 
     /// Number of checkpoints from the arrival of a record until one covers it. A transactional

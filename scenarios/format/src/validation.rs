@@ -410,9 +410,9 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
     source::check_places(scenario)
 }
 
-/// Checks that `rescaled-from` is only used with checkpoints, since rescaling needs a savepoint.
+/// Checks that `rescaled-from` can add its upgrade.
 fn check_rescaled_from(scenario: &Scenario) -> Result<(), InvalidValue> {
-    if scenario.rescaled_from.is_empty() {
+    if scenario.rescaled_from.is_empty() || !scenario.recovery.takes_checkpoints() {
         return Ok(());
     }
     if scenario.operations.iter().any(|spec| spec.operation.is_upgrade()) {
@@ -423,12 +423,7 @@ fn check_rescaled_from(scenario: &Scenario) -> Result<(), InvalidValue> {
         let message = "a rescale replaces the workers that submitted topologies share";
         return invalid("rescaled-from", message, "remove `submit`");
     }
-    if scenario.recovery.takes_checkpoints() {
-        return Ok(());
-    }
-    let message =
-        format!("there is no savepoint to start from with \"{}\"", scenario.recovery.name());
-    invalid("rescaled-from", message, "remove it, or write recovery = \"checkpoints\"")
+    Ok(())
 }
 
 fn check_machines(scenario: &Scenario) -> Result<(), InvalidValue> {

@@ -52,7 +52,7 @@ pub fn plan(
         plan.faults.extend(repetitions(scenario, spec, &rng, duration));
     }
     for (number, spec) in (1..).zip(&scenario.operations) {
-        let OperationSpec { at, operation, patience } = spec;
+        let OperationSpec { at, on, operation, patience } = spec;
         let rng = KeyedRng { seed, key: keys.key(spec.rng_key()) };
         if at.resolve(scenario.phases.storm, duration).max > duration {
             let message = format!("the operation may come after the end of an input of {duration}");
@@ -60,7 +60,8 @@ pub fn plan(
         }
         let at = fault::draw_instant(at, "at", scenario, &rng, duration);
         let (operation, patience) = (operation.clone(), *patience);
-        plan.operations.push(PlannedOperation { at, operation, patience });
+        let step = on.as_ref().map(|on| fault::draw_trigger(on, "", scenario, &rng, duration));
+        plan.operations.push(PlannedOperation { at, operation, patience, step });
     }
     // The single operator issues its requests sequentially.
     plan.operations.sort_by_key(|operation| operation.at);

@@ -8,12 +8,13 @@
 //! refused with an alternative, it tries another. The generator has no list of incompatible pairs,
 //! so it combines two features as soon as Stormglass accepts them together.
 //!
-//! The first seeds follow a covering array, `array.txt`. Later seeds choose by weight alone.
+//! Large and tiny jobs take the seeds in turn. The first large jobs follow a covering array,
+//! `array.txt`. Later ones choose by weight alone.
 //!
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
 //! a clause to `grammar/general.txt`. `CONTRIBUTING.md` has the further steps.
 //!
-//! In reading order: this file; `draft`; `records` (the input); `fragment` (pieces of SQL);
+//! In reading order: this file; `series`; `draft`; `records` (the input); `fragment` (of SQL);
 //! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster` and `connectors`
 //! (the other dimensions); `keys` (all further keys, from their declarations).
 //!
@@ -23,9 +24,11 @@ use stormglass_sim::draw::RandomStream;
 use stormglass_topologies::Registry;
 
 use self::choice::{ArrayRow, Offer, hash};
+use self::cluster::operations::Combination;
 use self::draft::Draft;
 pub use self::draft::{Feature, GeneratedJob};
 pub use self::script::{GENERATED_SCRIPT, RecordedScript};
+use self::series::{Round, Series, Turn};
 use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{JobKind, Override, Scenario};
@@ -39,47 +42,73 @@ mod keys;
 mod query;
 mod records;
 mod script;
+mod series;
 mod shipped;
 mod topology;
 
 impl GeneratedJob {
+    /// Generates the job that `general` has for a seed.
     pub fn draw(seed: u64) -> GeneratedJob {
-        GeneratedJob::draw_among(seed, &|_| true)
+        GeneratedJob::try_draw(seed, series::ALL, &|_| true, &[])
+            .unwrap_or_else(|last| panic!("seed {seed}: {last}"))
     }
 
-    /// Generates the job for a seed, using only alternatives for which `allowed` holds.
+    /// Generates the large job with this number, using only alternatives for which `allowed` holds.
     ///
     /// # Panics
     /// If Stormglass refuses every allowed combination that is drawn.
     pub fn draw_among(seed: u64, allowed: &dyn Fn(Feature) -> bool) -> GeneratedJob {
-        GeneratedJob::try_draw(seed, allowed, &[])
+        GeneratedJob::try_draw(seed, series::LARGE, allowed, &[])
             .unwrap_or_else(|last| panic!("seed {seed}: {last}"))
     }
 
     /// Generates a job that is accepted with these overrides. Otherwise returns the last refusal.
     fn try_draw(
         seed: u64,
+        round: &Round,
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],
     ) -> Result<GeneratedJob, Diagnostic> {
-        let row = ArrayRow::of_seed(seed);
-        GeneratedJob::draw_with(seed, allowed, overrides, &|offer| row.choose(offer))
+        let turn = Turn::of_seed(seed, round);
+        let row = ArrayRow::of_seed(turn.key());
+        GeneratedJob::draw_turn(seed, turn, allowed, overrides, &|offer| row.choose(offer))
     }
 
-    /// Generates a job with the choices of `chooser`, or returns the last refusal.
+    /// Generates a large job with the choices of `chooser`, or returns the last refusal.
     pub fn draw_with(
         seed: u64,
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],
         chooser: &dyn Fn(&Offer<'_>) -> usize,
     ) -> Result<GeneratedJob, Diagnostic> {
+        let turn = Turn::of_seed(seed, series::LARGE);
+        GeneratedJob::draw_turn(seed, turn, allowed, overrides, chooser)
+    }
+
+    fn draw_turn(
+        seed: u64,
+        turn: Turn,
+        allowed: &dyn Fn(Feature) -> bool,
+        overrides: &[Override],
+        chooser: &dyn Fn(&Offer<'_>) -> usize,
+    ) -> Result<GeneratedJob, Diagnostic> {
+        let combination =
+            (turn.series == Series::Operations).then(|| Combination::numbered(turn.number));
+        let fits_turn = |feature: Feature| {
+            turn.series.allows(feature) && combination.iter().all(|own| own.allows(feature))
+        };
+        // An override may need another mechanism than the turn has.
+        let is_free =
+            |(dimension, _): Feature| dimension == "recovery" && draft::changes_job(overrides);
+        let allowed = &|feature| allowed(feature) && (is_free(feature) || fits_turn(feature));
         let plans = PlanCache::default();
         let (registry, mut refused, mut last_refusal) = (Registry::default(), 0, None);
         for attempt in 0..100 {
             let mut draft = Draft {
                 job: GeneratedJob { seed, refused, ..GeneratedJob::default() },
-                random: RandomStream::new(seed, &[attempt]),
-                attempt_hash: hash(seed, attempt),
+                random: RandomStream::new(turn.key(), &[attempt]),
+                attempt_hash: hash(turn.key(), attempt),
+                turn,
                 chooser,
                 allowed,
                 overrides,
@@ -88,7 +117,6 @@ impl GeneratedJob {
                 scenario: None,
                 topology: None,
                 repeats_keys: false,
-                fails_on_replays: false,
             };
             draft.set("name", "'general'");
             draft.set("twins", true);
@@ -98,12 +126,13 @@ impl GeneratedJob {
             draft.set("generated-files", true);
             let runs = [("any faults", 5), ("faults of services only", 2), ("long and calm", 1)];
             draft.weighted("run", &runs.map(|(name, weight)| (name, weight, ())));
+            let (shipped, scripts) = if draft.is_tiny() { (0, 3) } else { (4, 6) };
             type Kind = fn(&mut Draft<'_>);
             let kinds: [(&str, u64, Kind); 4] = [
                 ("topology", 6, topology::draw),
                 ("query", 2, query::draw),
-                ("shipped", 4, shipped::draw),
-                ("script", 6, script::draw),
+                ("shipped", shipped, shipped::draw),
+                ("script", scripts, script::draw),
             ];
             draft.weighted("job", &kinds)(&mut draft);
             if !draft.has(("job", "shipped")) {
@@ -115,7 +144,7 @@ impl GeneratedJob {
                 })?;
                 check_drawn_plan(&draft).map_err(|cause| planner_defect(seed, &cause))?;
             }
-            match cluster::draw(&mut draft).and_then(|()| draft.allow_errors_of_replays()) {
+            match cluster::draw(&mut draft) {
                 Ok(()) => {
                     if draft.sets("input.endless") && draft.has(("partitions", "empty")) {
                         draft.add("allow-hazards", "'stuck-watermark'");
@@ -163,11 +192,17 @@ pub fn validate(scenario: Scenario) -> Result<Scenario, Diagnostic> {
 pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, Diagnostic> {
     let overrides = template.origin.settings_except("generate");
     let allowed = |feature @ (dimension, name): Feature| match template.generate {
-        None | Some(JobKind::Any) => true,
+        None | Some(JobKind::Any | JobKind::Tiny) => true,
         Some(JobKind::Life) => cluster::life::allows(feature),
         Some(kind) => dimension != "job" || kind.name() == name,
     };
-    let job = GeneratedJob::try_draw(seed, &allowed, &overrides).map_err(|problem| {
+    let round = match template.generate {
+        Some(JobKind::Tiny) => series::TINY,
+        // Overrides can contradict the fixed features of a tiny job.
+        Some(JobKind::Any) if !draft::changes_job(&overrides) => series::ALL,
+        _ => series::LARGE,
+    };
+    let job = GeneratedJob::try_draw(seed, round, &allowed, &overrides).map_err(|problem| {
         // The job takes all keys as overrides. The error belongs where the user wrote one.
         let place = problem.location.as_ref().filter(|_| problem.source == "--set");
         let Some((place, (key, _))) = place.and_then(|at| Some((at, at.text.split_once('=')?)))

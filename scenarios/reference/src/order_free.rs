@@ -275,6 +275,8 @@ pub struct ReorderedEvaluator {
     incomparable: Vec<Option<Skipped>>,
     /// By component: the records that a spout leaves out.
     unread: Vec<BTreeSet<Root>>,
+    /// Whether `results` also have the tables of sinks.
+    keeps_tables: bool,
     /// Set by [`error_of_bolt`].
     tried_bolt: Option<ComponentId>,
     /// First error of user code. The components that are not behind it go on.
@@ -386,6 +388,7 @@ impl ReorderedEvaluator {
             example: None,
             incomparable: vec![None; components.len()],
             unread: vec![BTreeSet::new(); components.len()],
+            keeps_tables: false,
             tried_bolt: None,
             failure: None,
             watermarks: Vec::new(),
@@ -428,6 +431,21 @@ impl ReorderedEvaluator {
         let mut both = self.results.iter().zip(actual).enumerate();
         self.failure.is_none()
             && both.all(|(at, (own, of_run))| !self.is_comparable(at) || own.has_outputs_of(of_run))
+    }
+
+    /// Whether the records before the offsets `ends` lead to this keyed state and these tables.
+    pub(crate) fn leads_to(
+        mut self,
+        log: &InputLog,
+        ends: &[u64],
+        states: &[ComponentState],
+        tables: &[SinkResults],
+    ) -> bool {
+        self.keeps_tables = true;
+        self.run_until(log, &|partition| ends[partition]);
+        self.check_comparable().is_ok()
+            && self.compare_state(states).is_none()
+            && self.results.iter().zip(tables).all(|(own, it)| own.differing_rows(it).is_empty())
     }
 
     /// Whether the result of a component depends on nothing but the records.
@@ -654,6 +672,15 @@ impl ReorderedEvaluator {
                 replay.run_bolt(task, &inbox, self.watermarks.get_mut(id), &emitted, dataflow)
             }
             UserCode::Sink => {
+                if self.keeps_tables
+                    && let Some(table) = dataflow.topology.whole_input_of(component)
+                {
+                    for tuple in &inbox {
+                        let from = component.inputs[usize::from(tuple.input)].from;
+                        let values = tuple.values(emitted[usize::from(from.0)]);
+                        self.results[id].apply_output(table, values);
+                    }
+                }
                 let example = self.example.as_mut().filter(|(sink, ..)| *sink == id);
                 publish(component, &inbox, &emitted, &mut self.results[id], example);
                 Ok(())

@@ -201,6 +201,8 @@ impl<'a, O: ExecutionHost> Execution<'a, O> {
 }
 
 impl<O: ExecutionHost> Collector for Execution<'_, O> {
+    /// Only the cluster counts: a reference also tries orders and states that no run has.
+    fn always(&mut self, _: &'static str, _: bool) {}
     #[inline]
     fn emit(&mut self, values: &[Value]) {
         let stream = self.out.component().default_stream.map(|stream| stream.0);

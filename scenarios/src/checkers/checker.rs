@@ -200,6 +200,8 @@ pub(crate) struct ClusterSnapshot<'a> {
     /// Start of the calm time, in which the deadlines of single parts count: all faults have
     /// healed, all processes are up, and the network neither loses packets nor is congested.
     pub(crate) calm_since: Instant,
+    /// Last time at which the network lost packets, or it or a service was congested.
+    pub(crate) hindered_at: Instant,
     /// Stores without writes in progress, with the bytes of memory that they hold.
     pub(crate) idle_stores: Vec<(NodeId, u64)>,
     /// Incomplete uploads to object stores.
@@ -285,6 +287,11 @@ pub(crate) struct RunnableTask {
 }
 
 impl ClusterSnapshot<'_> {
+    /// Returns the start of the calm time of one process, even if others are faulty.
+    pub(crate) fn calm_since_of(&self, node: NodeId) -> Instant {
+        self.healthy_since(node).max(self.hindered_at)
+    }
+
     /// Returns the time since which a process has been up and free of faults.
     pub(crate) fn healthy_since(&self, node: NodeId) -> Instant {
         self.last_disturbed.get(&node).copied().unwrap_or(Instant::ZERO)

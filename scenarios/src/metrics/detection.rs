@@ -154,7 +154,10 @@ impl DetectionMetrics {
                 self.delay.add(at.since(since).as_nanos());
             } else if !matches!(
                 reason,
-                Suspicion::Reincarnated | Suspicion::TaskFailed | Suspicion::Shutdown
+                Suspicion::Reincarnated
+                    | Suspicion::TaskFailed
+                    | Suspicion::Shutdown
+                    | Suspicion::PollIntervalExceeded
             ) {
                 self.false_suspicions += 1;
             }

@@ -9,7 +9,7 @@ use stormglass_sim::units::Names;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Fates {
-    /// `None` if rows are missing behind a child spout, whose tuples are not followed.
+    /// `None` before the last deployment.
     pub records: Option<RecordAccount>,
     pub rules: Vec<Fate>,
     /// The rules that can have acted, but whose counts are unknown.

@@ -10,11 +10,21 @@ pub struct Findings {
     pub violations: Vec<Violation>,
     /// Reasons why the run cannot be judged, even if it has no violation.
     pub doubts: Vec<Unjudged>,
+    /// Empty after the decision.
+    pub refused: Vec<RefusedFate>,
+}
+
+/// A fate that nothing accepts. It is a hazard, unless another finding can explain it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RefusedFate {
+    pub hazard: Violation,
+    pub follows_from_input: bool,
+    pub has_own_data: bool,
 }
 
 impl Findings {
     pub fn is_empty(&self) -> bool {
-        self.violations.is_empty() && self.doubts.is_empty()
+        self.violations.is_empty() && self.doubts.is_empty() && self.refused.is_empty()
     }
 
     /// Adds a doubt without proofs of lost data.
@@ -22,7 +32,7 @@ impl Findings {
         self.doubts.push(Unjudged::new(cause, why));
     }
 
-    /// Adds the findings of an upstream, earlier or submitted job.
+    /// Adds the decided findings of an upstream, earlier or submitted job.
     pub(crate) fn adopt(&mut self, other: Findings, job: &FindingTopology) {
         for violation in other.violations {
             let violation = match violation.finding {
@@ -41,7 +51,7 @@ impl Findings {
     }
 
     /// Adds the findings of the same job without faults, which come before their symptoms.
-    pub fn adopt_fault_free(&mut self, Findings { mut violations, mut doubts }: Findings) {
+    pub fn adopt_fault_free(&mut self, Findings { mut violations, mut doubts, .. }: Findings) {
         doubts.iter_mut().for_each(|doubt| doubt.is_fault_free = violations.is_empty());
         violations
             .retain(|new| self.violations.iter().all(|own| own.invariant() != new.invariant()));
@@ -52,7 +62,14 @@ impl Findings {
     /// Removes the violations that a doubt voids, puts causes before their symptoms, and returns
     /// the verdict.
     pub fn decide(&mut self) -> Verdict {
-        let Findings { violations, doubts } = self;
+        let Findings { violations, doubts, refused } = self;
+        let is_broken = violations.iter().any(|violation| Rank::of(violation) < Rank::Hazard);
+        for fate in refused.drain(..) {
+            let is_explained = is_broken || doubts.iter().any(|doubt| doubt.explains(&fate));
+            if !is_explained && violations.iter().all(|it| it.finding != fate.hazard.finding) {
+                violations.push(fate.hazard);
+            }
+        }
         doubts.cold_sort_by_key(|doubt| {
             let is_decisive = violations.iter().any(|violation| doubt.voids(violation));
             (!is_decisive, doubt.cause != Cause::Overloaded, doubt.cause == Cause::Vacuous)
@@ -92,6 +109,16 @@ impl Rank {
 }
 
 impl Unjudged {
+    fn explains(&self, fate: &RefusedFate) -> bool {
+        match self.cause {
+            _ if fate.follows_from_input => false,
+            Cause::Vacuous | Cause::Undecided => matches!(self.why, Why::TimingDecides { .. }),
+            // The job stands still because of the loss.
+            Cause::OutOfBudget => !fate.has_own_data,
+            _ => true,
+        }
+    }
+
     /// Whether this doubt removes the ground on which a violation was found.
     fn voids(&self, violation: &Violation) -> bool {
         use Invariant::{ExpectedRows, Hazard, Threshold};

@@ -29,10 +29,11 @@ pub struct Shortfall {
 }
 
 impl Shortfall {
+    pub(crate) fn overload(self) -> Overload {
+        Overload { shortfall: Some(self), bottleneck: self.bottleneck, ..Overload::default() }
+    }
+
     pub fn why(self) -> Why {
-        let (shortfall, bottleneck) = (Some(self), self.bottleneck);
-        Why::Overloaded {
-            what: Box::new(Overload { shortfall, bottleneck, ..Overload::default() }),
-        }
+        Why::Overloaded { what: Box::new(self.overload()) }
     }
 }

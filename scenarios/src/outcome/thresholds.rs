@@ -1,7 +1,6 @@
 //! Compares the metrics of a run with the thresholds of its scenario.
 
 use stormglass_cluster::observation::AbortReason;
-use stormglass_cluster::probes::Probe;
 use stormglass_format::scenario::{Metric, MetricValue, Threshold};
 use stormglass_verdict::finding::{Finding, Subject, Violation};
 
@@ -62,11 +61,7 @@ impl RunOutcome {
                 let subsumed = self.checkpoints.aborted.get(&AbortReason::Subsumed);
                 Some(MetricValue::Records(self.aborted_checkpoints() - subsumed.unwrap_or(&0)))
             }
-            Metric::FailureSymptoms => {
-                let symptoms = Probe::FAILURE_SYMPTOMS.iter();
-                let hits = symptoms.filter_map(|probe| self.probes.get(*probe as usize));
-                Some(MetricValue::Records(hits.map(|(_, times)| *times).sum()))
-            }
+            Metric::FailureSymptoms => Some(MetricValue::Records(self.failure_symptoms)),
             Metric::Throughput => {
                 Some(MetricValue::Rate(self.flow.records_per_second_milli * scale))
             }

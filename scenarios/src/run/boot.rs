@@ -77,6 +77,11 @@ pub(crate) fn add_machines<W: Watcher<Node>>(
         usize::from(layout.first_machine),
         "the next machines are ours"
     );
+    for machine in layout.shared_machines() {
+        if !layout.worker_machines().contains(&machine.0) {
+            world.share_server(machine);
+        }
+    }
     // The operator's clock does not drift: operations are scheduled in true time, like faults.
     let operators = layout.machines_of(Role::Operator);
     for (number, id) in (0..).zip(layout.machines()) {

@@ -16,7 +16,7 @@ use super::cluster::{JobRole, SimulatedCluster};
 use super::inspect::{self, load, loss_proofs};
 use super::savepoint::hand_over;
 use super::setup::Setup;
-use super::topology_run::TopologyRun;
+use super::topology_run::{Backlog, TopologyRun};
 use super::twins::baseline;
 use super::{fates, hosted, programs, sink_rows, warnings};
 use crate::outcome::account::Identity;
@@ -50,7 +50,7 @@ pub(super) fn final_checks(
         // No task restores any more, and the reference can use the memory.
         cluster.world.watcher_mut().checkers.audit.auditor.forget_saved_states();
     }
-    sink_rows::compare_with_whole_input(cluster, without_expiry);
+    sink_rows::compare_with_whole_input(cluster, progress, without_expiry);
     inspect::inspect_leaks(cluster);
     let is_last = true;
     cluster.sample_gauges(is_last);
@@ -131,6 +131,8 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         broken_identities.insert(Identity::DelaysLieInRecoveries, at.nanos());
     }
     let (late, late_records) = observer.checkers.late_records();
+    let own_hits =
+        |probe: &Probe| world.probe_hits_of(*probe, &|node| cluster.layout.contains(node));
     RunOutcome {
         scenario: scenario.name.clone(),
         seed: plan.seed,
@@ -191,6 +193,9 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         children: observer.children.clone(),
         refused: observer.metrics.refused.clone(),
         plan: resolved,
+        aimed: cluster.setup.operations_in_time(&observer.request_times),
+        sometimes: observer.checkers.sometimes(),
+        failure_symptoms: Probe::FAILURE_SYMPTOMS.iter().map(own_hits).sum(),
         probes: Probe::ALL.iter().map(|p| (p.name(), world.probe_hits(*p))).collect(),
         rare_events: (plan.rare_events.iter())
             .map(|event| (event.name(), world.rare_event_fired(*event)))
@@ -241,8 +246,10 @@ fn pending_work(run: &TopologyRun) -> Option<Pending> {
 /// Judges a job with pending work: it is overloaded, its data is gone, or it breaks `progress`.
 fn check_progress(run: &mut TopologyRun) {
     let pending = pending_work(run);
-    if pending.is_some() && run.severe_shortfall().is_none() {
-        run.overload = run.overload_of_standstill();
+    if pending.is_some() && run.overload.is_none() {
+        // The rate of a job that stands still explains nothing.
+        run.shortfall = None;
+        run.overload = run.test_progress(Backlog::Pending);
         run.shortfall = run.overload.as_ref().and_then(|overload| overload.shortfall);
     }
     if pending.is_some() || run.progress.complete_at.is_none() {
@@ -252,7 +259,7 @@ fn check_progress(run: &mut TopologyRun) {
     let Some(pending) = pending_work(run) else { return };
     let TopologyRun { cluster, faults, services, progress, .. } = run;
     let (now, after) = (cluster.world.now(), progress.lull);
-    if run.overload.is_some() || run.shortfall.is_some() {
+    if run.overload.is_some() {
         let lull = after.min(now.since(Instant::ZERO));
         return cluster.world.watcher_mut().checkers.recovery.on_cut_short(now - lull);
     }
@@ -268,7 +275,7 @@ fn check_progress(run: &mut TopologyRun) {
     }
 }
 
-/// Reports an overload: as a doubt, or as a warning if the job has finished within its limits.
+/// Reports an overload, or warns of a growing backlog. A job that has ended is tested here.
 fn check_load(run: &TopologyRun, outcome: &mut RunOutcome) {
     let Setup { scenario, topology, .. } = &*run.cluster.setup;
     if let Some(shortfall) = run.severe_shortfall() {
@@ -276,24 +283,20 @@ fn check_load(run: &TopologyRun, outcome: &mut RunOutcome) {
         let rate = &mut outcome.flow.records_per_second_milli;
         *rate = (*rate).min(shortfall.most / scenario.effective_scale());
     }
-    let has_failures =
-        scenario.generated_files && outcome.exceeds_timeout_limits(&scenario.thresholds);
-    let overloaded = |overload| Why::Overloaded { what: Box::new(overload) };
-    let why = match run.shortfall {
-        _ if run.overload.is_some() => run.overload.clone().map(overloaded),
-        Some(Shortfall { most, arrive, is_tolerable: true, .. }) if !has_failures => {
-            let job = Name(topology.name().to_string());
-            return outcome.warnings.push(Warning::FallsBehind { job, most, arrive });
-        }
-        Some(shortfall) => Some(shortfall.why()),
-        None if has_failures && outcome.findings.violations.is_empty() => {
-            run.overload_of_failures().map(overloaded)
-        }
-        None => None,
-    };
-    if let Some(why) = why {
+    let has_timeouts =
+        !run.cluster.setup.has_faults() && outcome.exceeds_timeout_limits(&scenario.thresholds);
+    let lacked_time = has_timeouts || run.severe_shortfall().is_some();
+    let mut overload = run.overload.clone();
+    if overload.is_none() && lacked_time && outcome.findings.violations.is_empty() {
+        overload = run.test_progress(Backlog::Past);
+    }
+    if let Some(what) = overload.map(Box::new) {
         // An overload explains that a job gives up, or loses records.
-        outcome.findings.doubts.insert(0, Unjudged::new(Cause::Overloaded, why));
+        let doubt = Unjudged::new(Cause::Overloaded, Why::Overloaded { what });
+        outcome.findings.doubts.insert(0, doubt);
+    } else if let Some(Shortfall { most, arrive, .. }) = run.shortfall {
+        let job = Name(topology.name().to_string());
+        outcome.warnings.push(Warning::FallsBehind { job, most, arrive });
     }
 }
 
@@ -309,7 +312,10 @@ fn check_rows(run: &TopologyRun, outcome: &mut RunOutcome) {
 /// Checks all thresholds of a run that holds or is overloaded, and the limits on failures of one
 /// with other doubts. A generator cannot know the load of its job, so overload voids its demands.
 fn check_thresholds(setup: &Setup, outcome: &mut RunOutcome) {
-    let thresholds = &setup.scenario.thresholds;
+    let thresholds = &mut setup.scenario.thresholds.clone();
+    if !outcome.errors.is_empty() && outcome.errors.iter().all(|error| error.needs_replay) {
+        thresholds.retain(|threshold| !threshold.limits_failures());
+    }
     let is_overloaded = outcome.unjudged().is_some_and(|doubt| doubt.cause == Cause::Overloaded);
     if is_overloaded && setup.scenario.generated_files {
         return outcome.add_threshold_checks(thresholds);

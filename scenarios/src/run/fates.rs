@@ -9,6 +9,7 @@ use stormglass_engine::identity_bugs::SILENT_LOSS;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 
@@ -19,7 +20,7 @@ use crate::outcome::account::Identity;
 use crate::outcome::fates::FateEffect::{Altered, Lost, Repeated};
 use crate::outcome::fates::{Acceptance, Fate, FateRule, RecordAccount};
 use crate::outcome::results::{DeviationCause, ResultFacts};
-use crate::outcome::{Cause, RunOutcome, Unjudged, Why};
+use crate::outcome::{Cause, RefusedFate, RunOutcome, Why};
 
 struct Collector<'a> {
     setup: &'a Setup,
@@ -58,7 +59,7 @@ pub(super) fn judge(cluster: &SimulatedCluster, hosted: Vec<Fate>, outcome: &mut
         setup.topology.components().iter().for_each(|place| collector.add_failed_tuples(place));
         collector.add_repeated_rows();
         collector.add_lost_state();
-        records = collector.account();
+        records = Some(collector.account());
     }
     let Collector { fates, uncounted, .. } = collector;
     for fate in fates {
@@ -73,40 +74,26 @@ pub(super) fn judge(cluster: &SimulatedCluster, hosted: Vec<Fate>, outcome: &mut
         outcome.broken_identities.insert(Identity::RecordsAddUp, outcome.ended.nanos());
         outcome.findings.doubt(Cause::Undecided, Why::RecordsWithoutFate { records });
     }
-    report_refused(&setup.scenario, outcome);
+    for fate in outcome.fates.rules.iter().filter(|fate| fate.accepted.is_none()) {
+        outcome.findings.refused.push(refusal(&setup.scenario, fate, outcome.ended));
+    }
     setup.topic.iter().for_each(|upstream| outcome.fates.adopt(&upstream.fates));
 }
 
-/// Adds a violation for each fate that is not accepted, unless a graver finding can explain it.
-fn report_refused(scenario: &Scenario, outcome: &mut RunOutcome) {
-    let findings = &mut outcome.findings;
-    let is_grave =
-        |it: &Violation| !matches!(it.invariant(), Invariant::Hazard | Invariant::Threshold);
-    if findings.violations.iter().any(is_grave) {
-        return;
-    }
-    let can_explain = |doubt: &Unjudged| match doubt.cause {
-        Cause::Vacuous | Cause::Undecided => matches!(doubt.why, Why::TimingDecides { .. }),
-        // The job stands still because of the loss.
-        Cause::OutOfBudget => !scenario.has_own_data(),
-        _ => true,
+fn refusal(scenario: &Scenario, fate: &Fate, at: Instant) -> RefusedFate {
+    let ending = if fate.count == 1 { "" } else { "s" };
+    let finding = Finding::FateRefused {
+        rule: Name(fate.rule.name().into()),
+        count: fate.count,
+        effect: Name(format!("{}{ending} {}", fate.rule.unit(), fate.effect)),
+        place: Name(fate.place.clone()),
+        detail: fate.detail.clone().map(UserText),
     };
-    for fate in outcome.fates.rules.iter().filter(|fate| fate.accepted.is_none()) {
-        if !fate.rule.follows_from_input() && findings.doubts.iter().any(can_explain) {
-            continue;
-        }
-        let ending = if fate.count == 1 { "" } else { "s" };
-        let finding = Finding::FateRefused {
-            rule: Name(fate.rule.name().into()),
-            count: fate.count,
-            effect: Name(format!("{}{ending} {}", fate.rule.unit(), fate.effect)),
-            place: Name(fate.place.clone()),
-            detail: fate.detail.clone().map(UserText),
-        };
-        if findings.violations.iter().all(|known| known.finding != finding) {
-            let (subject, at) = (Subject::Component(Name(fate.place.clone())), outcome.ended);
-            findings.violations.push(Violation { subject, finding, at, events: Vec::new() });
-        }
+    let subject = Subject::Component(Name(fate.place.clone()));
+    RefusedFate {
+        hazard: Violation { subject, finding, at, events: Vec::new() },
+        follows_from_input: fate.rule.follows_from_input(),
+        has_own_data: scenario.has_own_data(),
     }
 }
 
@@ -339,31 +326,34 @@ impl Collector<'_> {
         }
     }
 
-    /// Sorts the records of a job with a child spout. Their tuples are not followed, so each is
-    /// used unless a rule has dropped it or it awaits its ack.
-    fn account_with_children(&self) -> Option<RecordAccount> {
-        let RunOutcome { flow, children, fates, .. } = self.outcome;
-        let unreplayed = self.setup.topology.spouts().map(|spout| children.unreplayed(spout).0);
-        let total = flow.records;
-        let lost = (unreplayed.sum::<u64>() + self.lost.len() as u64).min(total);
-        let recovery = &self.checkers.recovery;
-        let pending = recovery.pending().map_or(0, |_| recovery.in_flight()).min(total - lost);
-        let account =
-            RecordAccount { total, used: total - lost - pending, filtered: 0, pending, lost };
-        (fates.count(FateRule::MissingRows) == 0).then_some(account)
-    }
-
-    fn account(&self) -> Option<RecordAccount> {
+    /// Sorts the records. A tuple of a child spout has the fate of the record that carries it.
+    fn account(&self) -> RecordAccount {
         let Setup { scenario, topology, log, .. } = self.setup;
-        if topology.spouts().any(|spout| spout.is_external) {
-            return self.account_with_children();
-        }
         let Checkers { dataflow, recovery, .. } = self.checkers;
         let spouts = topology.spouts().filter(|spout| !is_internal(scenario, spout));
-        let mut account = RecordAccount::default();
-        for partition in BTreeSet::from_iter(spouts.flat_map(|spout| spout.partitions.clone())) {
-            let end = Root::new(Partition(partition), log.partitions[usize::from(partition)].len());
-            account.add_partition(dataflow, &**recovery, end, &self.lost);
+        let (mut account, mut seen) = (RecordAccount::default(), BTreeSet::new());
+        for spout in spouts {
+            for id in spout.partitions.clone().filter(|id| spout.is_external || seen.insert(*id)) {
+                let end = Root::new(Partition(id), log.partitions[usize::from(id)].len());
+                let records = 0..if spout.is_external { 0 } else { end.offset() };
+                let tuples = self.outcome.children.carriers(spout);
+                let tuples = tuples.filter(|root| root.partition().0 == id).map(Root::offset);
+                account.add_partition(
+                    dataflow,
+                    &**recovery,
+                    end,
+                    records.chain(tuples),
+                    &self.lost,
+                );
+            }
+            // The record of a tuple that is not replayed is read again: empty, or with another.
+            let (mut unreplayed, _) = self.outcome.children.unreplayed(spout);
+            for count in [&mut account.filtered, &mut account.used] {
+                let lost = unreplayed.min(*count);
+                *count -= lost;
+                unreplayed -= lost;
+                account.lost += lost;
+            }
         }
         if scenario.guarantee == Guarantee::AtMostOnce {
             account.lost += account.unexplained().min(self.outcome.duplicates.lost);
@@ -371,10 +361,10 @@ impl Collector<'_> {
         // The broker has dropped records that the job still waits for.
         let expired = self.fates.iter().filter(|fate| fate.rule == FateRule::Retention);
         let expired = account.pending.min(expired.map(|fate| fate.count).sum());
-        Some(RecordAccount {
+        RecordAccount {
             pending: account.pending - expired,
             lost: account.lost + expired,
             ..account
-        })
+        }
     }
 }

@@ -13,7 +13,7 @@ use stormglass_format::budget::{Name, quorum};
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::scenario::{ActionKind, Medium, Role};
 use stormglass_sim::machine::Device;
-use stormglass_sim::node::NodeId;
+use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::Skipped;
@@ -54,6 +54,8 @@ const IDLE_AFTER: Span = Span::secs(30);
 /// Time for which an armed fault counts as active. It hits within this time, or only once and much
 /// later.
 const ARMED_WINDOW: Span = Span::secs(6);
+/// Share of the time from which the work of a service is more than its periodic chores.
+const HEAVY_LOAD_PERCENT: u64 = 10;
 
 /// Takes the cluster snapshots for the checkers, and tracks when each process was last disturbed.
 #[derive(Clone, Debug, Default)]
@@ -148,7 +150,7 @@ impl Inspector {
         let calm_since = |node: &NodeId| self.disturbed.get(node).copied().unwrap_or(Instant::ZERO);
         let mut machines = cluster.layout.machines().chain(cluster.layout.shared_machines());
         if cluster.setup.scenario.network.loss.0 > 0
-            || machines.any(|machine| cluster.world.is_busy(machine, Device::Network))
+            || machines.any(|machine| is_congested(cluster, machine))
         {
             self.hindered_at = now;
         }
@@ -173,6 +175,7 @@ impl Inspector {
             quorum_since: quorum_since(cluster, &calm_since),
             all_healthy_since: all_calm_since,
             calm_since: all_calm_since.max(faults.healed_at).max(self.hindered_at),
+            hindered_at: self.hindered_at,
             idle_stores: idle_stores(cluster),
             uploads: uploads(cluster),
             ackers: ackers(cluster, &workers),
@@ -421,6 +424,18 @@ fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<R
     leaders.flat_map(|leader| leader.in_sync()).filter_map(status).collect()
 }
 
+/// Whether messages wait for the network card of a machine, or for a heavily loaded service on it.
+fn is_congested(
+    SimulatedCluster { world, layout, .. }: &SimulatedCluster,
+    machine: MachineId,
+) -> bool {
+    let heavy_load = world.now().since(Instant::ZERO).scale(HEAVY_LOAD_PERCENT, 100);
+    world.is_busy(machine, Device::Network)
+        || world.is_working(machine)
+            && !layout.worker_machines().contains(&machine.0)
+            && world.usage(machine).is_some_and(|usage| usage.cpu > heavy_load)
+}
+
 /// Passes the final rows of each service that a sink writes to, or the reason why there are none to
 /// compare, to the checkers. Distributed tables have a checker of their own.
 pub(super) fn inspect_database(
@@ -452,8 +467,14 @@ pub(super) fn inspect_database(
             Err(Skipped::Unfinished)
         } else {
             let renumbered = |row| cluster.world.watcher().renumbered(row);
+            let broker = |node: &NodeId| cluster.world.process(*node)?.service::<Broker>();
+            let peers = services.iter().filter(|nodes| nodes.contains(&node)).flatten();
+            let rows = match broker(&node) {
+                Some(own) => own.rows_among(&Vec::from_iter(peers.filter_map(broker))),
+                None => Some(process.rows()),
+            };
             let rows =
-                Vec::from_iter(process.rows().into_iter().filter_map(renumbered).map(witness));
+                Vec::from_iter(rows.into_iter().flatten().filter_map(renumbered).map(witness));
             let damaged_until =
                 cluster.world.died_at(node).filter(|_| faults.may_have_lost_data(cluster, node));
             if rows.is_empty() {

@@ -11,7 +11,9 @@ use stormglass_api::topology::Topology;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{ClusterSettings, InputSource, Medium, Scenario, SubmissionSpec};
+use stormglass_format::scenario::{
+    ClusterSettings, InputSource, Medium, Operation, Scenario, SubmissionSpec,
+};
 use stormglass_generators::{DrawScenario, faults};
 use stormglass_inputs::file::Loader;
 use stormglass_inputs::records;
@@ -35,7 +37,10 @@ impl Setup {
         loader: &Loader<'_>,
         seed: u64,
     ) -> Result<Setup, Diagnostic> {
-        Setup::draw(scenario, registry, loader, seed, &[])?.with_submissions(registry, loader)
+        Setup::draw(scenario, registry, loader, seed, &[])?
+            .with_scale_twins(registry, loader)?
+            .with_submissions(registry, loader)
+            .map(Setup::with_aimed_operations)
     }
 
     /// Like [`Setup::new`], without submissions, for a job whose topic `readers` read.
@@ -86,6 +91,7 @@ impl Setup {
             Ok((input.joined_or_copied(scenario, topology, plan.seed, &plan.faults), plan))
         })?
         .with_expected_rows(loader)?
+        .with_scale_twins(registry, loader)?
         .with_submissions(registry, loader)
     }
 
@@ -104,10 +110,12 @@ impl Setup {
         let (Input { mut log, published, topic, upstream, notes, pace }, mut plan) =
             input(&scenario, &topology)?;
         scenario.pace = pace;
-        if let Some(tasks) = rescale {
-            // A saved plan has the upgrade already.
-            if !plan.operations.iter().any(|planned| planned.operation.is_upgrade()) {
-                plan.add_rescale(tasks, scenario.pace.busy.middle(records::duration(&log)));
+        if let Some(parallelism) = rescale {
+            let rescale = Operation::rescale(parallelism, scenario.recovery);
+            let mut planned = plan.operations.iter().map(|planned| &planned.operation);
+            // A saved plan has it already.
+            if !planned.any(|operation| operation.is_upgrade() || *operation == rescale) {
+                plan.add_rescale(rescale, scenario.pace.busy.middle(records::duration(&log)));
             }
             scenario.operations = plan.operation_specs();
         }
@@ -156,6 +164,7 @@ impl Setup {
             savepoint: None,
             upgrade,
             lasting_job: None,
+            scale_twins: Vec::new(),
             submitted: Vec::new(),
         })
     }
@@ -163,6 +172,29 @@ impl Setup {
     pub(super) fn with_expected_rows(self, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
         let expected = ExpectedRows::load(&self.scenario, &self.topology, loader)?.into();
         Ok(Setup { expected, ..self })
+    }
+
+    fn with_scale_twins(
+        mut self,
+        registry: &Registry,
+        loader: &Loader<'_>,
+    ) -> Result<Setup, Diagnostic> {
+        let scale = self.scenario.effective_scale();
+        if self.scenario.twins && scale > 1 {
+            let mut calm = Scenario { twins: false, ..Scenario::clone(&self.scenario) };
+            calm.thresholds.clear();
+            for scale in [scale, scale / 2] {
+                calm.scale = Some(scale);
+                let mut twin = Setup::draw(&calm, registry, loader, self.plan.seed, &[])?;
+                twin.plan.operations.clear();
+                Arc::make_mut(&mut twin.scenario).operations.clear();
+                if let Some(life) = twin.upgrade.take() {
+                    twin.topology = Arc::clone(&life.topologies[0]);
+                }
+                self.scale_twins.push(twin.without_faults());
+            }
+        }
+        Ok(self)
     }
 
     fn with_submissions(
@@ -210,7 +242,7 @@ impl Setup {
     }
 }
 
-/// Lets the job begin with the tasks of `rescaled-from`. Returns their numbers after its rescale.
+/// Lets the job begin with the parallelism of `rescaled-from`. Returns that after its rescale.
 fn take_rescale(
     scenario: &mut Scenario,
     registry: &Registry,
@@ -228,8 +260,13 @@ fn take_rescale(
         .components()
         .iter()
         .filter(|it| is_for_all || before.contains_key(it.name.as_str()));
-    let after = changed.map(|it| (it.name.to_string(), it.parallelism)).collect();
-    scenario.topology.parallelism.extend(before);
+    let mut after = BTreeMap::from_iter(changed.map(|it| (it.name.to_string(), it.parallelism)));
+    if scenario.recovery.takes_checkpoints() {
+        scenario.topology.parallelism.extend(before);
+    } else {
+        after.extend(scenario.topology.executors.clone());
+        scenario.topology.executors.extend(before);
+    }
     Ok(Some(after))
 }
 

@@ -62,6 +62,8 @@ pub struct Setup {
     pub upgrade: Option<UpgradeSetup>,
     /// The job that runs in place of a script on Flink, to find the rows that expiry changes.
     pub lasting_job: Option<Arc<LoadedJob>>,
+    /// With `twins`: a scaled job without faults and operations, at its scale and at half of it.
+    pub scale_twins: Vec<Setup>,
     /// Topologies that are submitted to the running cluster.
     pub submitted: Vec<Submission>,
 }

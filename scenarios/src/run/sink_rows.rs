@@ -29,8 +29,10 @@ use crate::outcome::{RestartFacts, RunOutcome};
 /// Compares the tables of the sinks with those that the topology computes from the whole input.
 pub(super) fn compare_with_whole_input(
     cluster: &mut SimulatedCluster,
+    progress: &Progress,
     without_expiry: &dyn Fn() -> Vec<ResultFacts>,
 ) {
+    let is_end_cut_off = progress.is_end_cut_off(cluster);
     let Setup { topology, plan, .. } = &*cluster.setup;
     let visible = cluster.setup.compares_visible_rows().then(|| {
         let observer = cluster.world.watcher();
@@ -62,6 +64,7 @@ pub(super) fn compare_with_whole_input(
     let generations = u64::from(observer.protocols.generations.generation.0);
     let (kernel_events, late) = (0, 0); // Neither affects `replayed`.
     observer.checkers.compare_tables(&RunEnd {
+        is_end_cut_off,
         seed: plan.seed,
         restarts: generations.saturating_sub(first).max(is_continued.into()),
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
@@ -164,7 +167,12 @@ fn row_difference(
         return Err(Skipped::Unfinished);
     }
     let sink = cluster.setup.topology.find(&expected.sink).expect("the sink was checked");
-    let rows = recorder.rows_of(sink.id).expect("each sink has a recorder");
+    // A generator cannot know which transactions its faults will lose.
+    let all = match cluster.setup.scenario.generated_files {
+        true => recorder.rows_with(&cluster.world.watcher().checkers.recovery.lost_transactions()),
+        false => recorder.rows(),
+    };
+    let rows = all.iter().find(|rows| rows.sink == sink.name).expect("each sink has a recorder");
     if expected.are_records() {
         return record_difference(&cluster.setup, rows, expected, outcome);
     }

@@ -158,6 +158,19 @@ impl Progress {
             }
     }
 
+    /// Whether the job was killed or has failed while rows of its final watermark could be under
+    /// way. Acks and offsets cover only the watermarks of records.
+    pub(super) fn is_end_cut_off(&self, cluster: &SimulatedCluster) -> bool {
+        let Some(aborted_at) = cluster.world.watcher().checkers.aborted_at() else { return false };
+        let arrived_at = match self.final_watermark {
+            FinalWatermark::NotAwaited => self.complete_at,
+            FinalWatermark::Awaited => None,
+            FinalWatermark::ArrivedAt(at) => Some(at),
+        };
+        !cluster.setup.scenario.recovery.takes_checkpoints()
+            && arrived_at.is_none_or(|at| aborted_at < at + grace_period(cluster))
+    }
+
     /// Notes whether the job has ended for an upgrade. The downtime then postpones all deadlines.
     pub(super) fn sample_stop(&mut self, cluster: &SimulatedCluster, faults: &mut FaultInjector) {
         if self.stopped_at.is_none()

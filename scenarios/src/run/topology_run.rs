@@ -16,6 +16,14 @@ use crate::metrics::event_times::EventTimes;
 use crate::metrics::{LoadSampler, RecoveryMeasurement};
 use crate::outcome::{Overload, Shortfall};
 
+/// The work for which a job lacks time, and from which the test of progress starts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Backlog {
+    Pending,
+    /// The job has ended far behind its input, or after timeouts.
+    Past,
+}
+
 /// The parts that drive and measure one topology.
 #[derive(Clone, Debug)]
 pub(super) struct TopologyRun {
@@ -32,10 +40,12 @@ pub(super) struct TopologyRun {
     /// Set if the job falls behind even without faults.
     pub shortfall: Option<Shortfall>,
     pub is_rate_measured: bool,
-    /// Set if the job stands still only for a lack of time.
+    /// Set by the test of progress.
     pub overload: Option<Overload>,
     /// Whether the run is part of a trial, and must not start another.
     pub is_trial: bool,
+    /// Whether the trial continues a stuck world, with the backlog of that world.
+    pub is_copy: bool,
     /// Event time in the partitions of the input.
     pub event_times: EventTimes,
     pub recovery_measurement: RecoveryMeasurement,
@@ -57,6 +67,7 @@ impl TopologyRun {
             is_rate_measured: false,
             overload: None,
             is_trial: false,
+            is_copy: false,
             event_times: EventTimes::default(),
             recovery_measurement: RecoveryMeasurement::Off,
             cluster,
@@ -116,12 +127,16 @@ impl TopologyRun {
                 let began = cluster.world.watcher().metrics.restarts.last_failure_time();
                 progress.on_busy(began.unwrap_or(Instant::ZERO), now, faults);
             } else if self.resources.while_stuck.is_saturated()
-                && (self.is_trial || progress.exceeded.exceeded_since(cluster).is_empty())
+                && (self.is_copy || progress.exceeded.exceeded_since(cluster).is_empty())
             {
                 // So does work that no timeout interrupts, and the old backlog of a faster copy.
                 progress.on_busy(now, now, faults);
             }
-            self.measure_shortfall();
+            if !self.is_rate_measured {
+                self.measure_shortfall();
+                self.overload =
+                    self.severe_shortfall().and_then(|_| self.test_progress(Backlog::Pending));
+            }
         }
         if self.sealer.is_open()
             && (self.progress.has_published_all(&self.cluster) || self.is_job_over())
@@ -164,7 +179,9 @@ impl TopologyRun {
 
     fn is_job_over(&self) -> bool {
         let TopologyRun { cluster, faults, progress, .. } = self;
-        self.severe_shortfall().is_some() || progress.is_over(cluster, faults)
+        self.overload.is_some()
+            || self.is_trial && self.severe_shortfall().is_some()
+            || progress.is_over(cluster, faults)
     }
 }
 

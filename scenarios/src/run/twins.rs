@@ -4,9 +4,11 @@
 //!
 //! Other second runs may differ, and so measure a cause: the `baseline` and its `branches` have no
 //! faults, the trial of `overload` is faster, and [`results_without_expiry`] keeps all state.
+//! The rehearsals of `aim` find the times of operations.
 
 use std::sync::Arc;
 
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::AuditScope;
 use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_sim::time::{Instant, Span};
@@ -15,8 +17,9 @@ use stormglass_verdict::finding::{Finding, Subject};
 use super::Run;
 use super::setup::{RecordOptions, Setup};
 use crate::outcome::results::ResultFacts;
-use crate::outcome::{RunOutcome, Verdict};
+use crate::outcome::{LoadFacts, RunOutcome, Verdict};
 
+mod aim;
 pub(super) mod baseline;
 pub(super) mod branches;
 mod overload;
@@ -24,6 +27,14 @@ mod shortfall;
 
 /// Time for which a branch runs before its digest is compared.
 const BRANCH_TRIAL: Span = Span::secs(1);
+/// Skipped time that a twin simulates in full.
+const WHOLE_SKIPS: Span = Span::mins(10);
+/// It simulates one of this many later skips. Days would take minutes.
+const LATER_SKIPS_ONE_IN: u64 = 100;
+/// Share by which the load of a component may depend on the scale.
+const SCALE_TOLERANCE: f64 = 0.125;
+/// Difference of two busy shares, in millionths, that rounding can cause.
+const BUSY_ROUNDING: f64 = 50.0;
 
 impl Run {
     /// Returns the setup from which twins start. Rehearsals and copies have none.
@@ -73,6 +84,34 @@ impl Run {
         }
     }
 
+    /// Compares the branches of studies, which run jobs of vertices, with a whole run.
+    pub(super) fn check_fault_branch(&mut self) {
+        let origin = self.origin_of_twins().filter(|it| !it.scenario.topology.vertices.is_empty());
+        if let Some((branched, is_equal)) = origin.and_then(branches::compare_with_whole_run) {
+            self.on_twin_compared(is_equal, Finding::BranchDiffers { branched });
+        }
+    }
+
+    /// Compares the load of each component at two scales. Replays would add to it by chance.
+    pub(super) fn check_scale(&mut self) {
+        let twins = self.origin_of_twins().into_iter().flat_map(|origin| &origin.scale_twins);
+        let mut calm = Vec::from_iter(twins.map(|twin| twin.clone().run()));
+        let broken = Vec::from_iter(calm.iter().filter(|run| run.verdict == Verdict::Broken));
+        if let [only] = broken[..] {
+            let scale = only.input.scale.unwrap_or(1);
+            self.on_twin_compared(false, Finding::ScaleBreaks { scale });
+        }
+        calm.retain(|run| run.holds_or_is_vacuous() && run.flow.replayed == 0);
+        let [coarse, fine] = &calm[..] else { return };
+        for (own, other) in coarse.components.iter().zip(&fine.components) {
+            let (load, expected) = (offered_load(coarse, &own.all), offered_load(fine, &other.all));
+            let is_equal = (load - expected).abs() <= expected * SCALE_TOLERANCE + BUSY_ROUNDING;
+            let (place, percent) =
+                (Name(own.component.clone()), (100.0 * load / expected.max(1.0)) as u64);
+            self.on_twin_compared(is_equal, Finding::ScaleDiffers { place, percent });
+        }
+    }
+
     /// Compares the run with a twin that has not skipped, before the run skips until `end`.
     pub(super) fn check_skip(&mut self, end: Instant) {
         // A copy must not leave the rehearsal of an upstream job, or meet losses that skips omit.
@@ -81,6 +120,16 @@ impl Run {
         if !has_twin {
             return;
         }
+        let (now, skipped) = (self.now(), self.first.quiet.facts.skipped);
+        let followed = (now + WHOLE_SKIPS).since(now + skipped);
+        let is_drawn = self.world().events().is_multiple_of(LATER_SKIPS_ONE_IN);
+        let followed = if is_drawn { end.since(now) } else { followed };
+        if followed.is_zero() {
+            self.unskipped = None;
+            return;
+        }
+        let is_whole = end <= now + followed;
+        let end = end.min(now + followed);
         // Random delays decide a recovery, so each disturbance is followed by a new twin.
         let disturbances =
             |run: &Run| (run.first.faults.healed_at, run.observer().activity.disturbed_at);
@@ -97,7 +146,7 @@ impl Run {
                 [end, stepped_at, other].map(|at| at.since(Instant::ZERO));
             self.on_twin_compared(is_equal, Finding::SkipDiffers { until, worked, twin_worked });
         }
-        self.unskipped = Some(Arc::new(twin));
+        self.unskipped = is_whole.then(|| Arc::new(twin));
     }
 
     fn copy_without_skips(&mut self) -> Run {
@@ -151,6 +200,12 @@ impl Run {
         (!is_repeated && whole.violations().is_empty())
             .then_some(Finding::RehearsalDiffers { seed })
     }
+}
+
+/// Returns the busy time of a component in millionths of the input's duration.
+fn offered_load(run: &RunOutcome, load: &LoadFacts) -> f64 {
+    let seconds = 1e3 * load.executed as f64 / load.throughput.max(1) as f64;
+    load.busy as f64 * seconds / run.input.duration.max(Span::millis(1)).as_secs_f64()
 }
 
 /// Runs a SQL job again with state that does not expire, to find the rows that expiry changes.

@@ -8,6 +8,7 @@ use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Input, Topology};
 use stormglass_cluster::cluster::ReceiverSettings;
 use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::observation::Suspicion;
 use stormglass_cluster::probes::Probe;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
@@ -37,6 +38,8 @@ use crate::outcome::{DEAD_LETTERS, RunOutcome};
 const STALL_THRESHOLD: Span = Span::secs(10);
 /// The same at a recorded pace, as a number of advances of other partitions.
 const STALL_ADVANCES: u64 = 20;
+/// Minimum wait for a lock of another job that is reported.
+const LOCK_WAIT_THRESHOLD: Span = Span::millis(500);
 /// Maximum number of records per file that are searched for the causes of defects of Flink.
 const SEARCHED_RECORDS: usize = 1_000;
 
@@ -67,12 +70,23 @@ pub(super) fn of_run(
         warnings.extend(silent_sinks(cluster, outcome));
         warnings.extend(stalled_watermarks(cluster, event_times));
     }
+    if let Some((waited, node)) = cluster.world.watcher().lock_wait
+        && waited >= LOCK_WAIT_THRESHOLD
+    {
+        let service = Name(cluster.layout.name(node));
+        if progress.complete_at.is_none() && waited > cluster.setup.scenario.checkpoint.timeout {
+            warnings.push(Warning::LockNotReleased { service, waited });
+        } else {
+            warnings.push(Warning::LockWait { service, waited });
+        }
+    }
     let setup = &cluster.setup;
     warnings.extend(futile_lookups(&setup.topology));
     warnings.extend(unused_settings(&setup.scenario, &setup.topology));
     warnings.extend(setup.scenario.unused_keys().into_iter().map(unused_keys));
     warnings.extend(inapplicable_settings(&setup.scenario));
-    warnings.extend(unused_kafka_settings(&setup.topology));
+    warnings.extend(unused_kafka_settings(setup));
+    warnings.extend(missed_steps(&setup.scenario, outcome));
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(setup.sample_warnings());
     // Flink does not report its late records.
@@ -91,11 +105,39 @@ pub(super) fn of_run(
         let timeout = setup.scenario.sink.transaction_timeout;
         warnings.push(Warning::TransactionsExpired { count, timeout });
     }
+    let count = cluster.world.watcher().metrics.restarts_for(Suspicion::PollIntervalExceeded);
+    if let Some((service, group)) = setup.scenario.stream_groups().next().filter(|_| count > 0) {
+        let (service, interval) = (Name(service.to_string()), group.max_poll_interval);
+        warnings.push(Warning::GroupLeft { count, service, interval });
+    }
     let planted = outcome.reached.iter().filter(|_| outcome.findings.is_empty());
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
         (bug, 0) => Warning::BugNotReached { bug },
         (bug, times) => Warning::BugNotNoticed { bug, times },
     }));
+    warnings
+}
+
+/// Warns of the operations that have not met their step.
+fn missed_steps(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Warning> {
+    let planned = outcome.aimed.iter();
+    let mut met = Vec::from_iter(
+        planned.filter_map(|planned| Some((&planned.operation, planned.step.as_ref()?.event))),
+    );
+    let mut warnings = Vec::new();
+    for (number, spec) in (1..).zip(&scenario.operations) {
+        let Some(on) = &spec.on else { continue };
+        match met.iter().position(|other| *other == (&spec.operation, on.event)) {
+            Some(at) => _ = met.remove(at),
+            None => warnings.push(Warning::SettingInapplicable {
+                setting: Name(format!("operation.{number}.on")),
+                condition: Name(format!(
+                    "such a `{}` during the input, and an operator who is in time",
+                    on.event_name()
+                )),
+            }),
+        }
+    }
     warnings
 }
 
@@ -364,7 +406,7 @@ fn sets_rewrite_after(scenario: &Scenario) -> bool {
 }
 
 /// Warns about brokers or a consumer group without spouts, and about partitions without sinks.
-fn unused_kafka_settings(topology: &Topology) -> Vec<Warning> {
+fn unused_kafka_settings(Setup { topology, scenario, .. }: &Setup) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
         let kafka: Option<&KafkaSettings> = service.settings();
@@ -378,7 +420,7 @@ fn unused_kafka_settings(topology: &Topology) -> Vec<Warning> {
             let setting = Name("cluster.brokers".to_string());
             warnings.push(Warning::KafkaSettingUnused { setting, is_for_spouts: true });
         }
-        if kafka.group.is_some() && is_unread {
+        if kafka.group.is_some() && is_unread && scenario.stream_groups().next().is_none() {
             warnings.push(warning("group", true));
         }
         if kafka.partitions.is_some() && topology.sinks().all(|sink| sink.service != Some(id)) {

@@ -119,10 +119,22 @@ named! {
     Program { component: Name, note: UserText }: "{component}: {note}",
     /// A job takes no checkpoints. Its input ends, or the user allows it.
     NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
+    /// A request has waited for a lock of another job in a shared service.
+    LockWait { service: Name, waited: Span }:
+        "a write to {service} waited {waited} for a lock that another job's transaction held",
+    /// An unfinished job has waited for a lock for longer than a checkpoint may take.
+    LockNotReleased { service: Name, waited: Span }:
+        "a write to {service} waited {waited} for another job's lock: that job is down, or both \
+        are in a deadlock, which a restart by `checkpoint.tolerated-failures = 0` would end",
     /// Transactions of tasks with changelogs have timed out.
     TransactionsExpired { count: u64, timeout: Span }:
         "{count:transaction} outlasted `sink.transaction-timeout` ({timeout}), so tasks dropped \
         their state and restored it from the changelog",
+    /// Threads of a job with changelogs have left their consumer group.
+    GroupLeft { count: u64, service: Name, interval: Span }:
+        "polled records outlasted `services.{service}.group.max-poll-interval` ({interval}), so \
+        tasks left the group and restored their state in {count:rebalance}; raise it, or lower \
+        `flow.fetch`",
     /// A job with Flink's profile stalls under a lasting fault that heartbeats do not reveal.
     FlinkKeepsWorker { left: u64 }:
         "Flink stalls here, too, with {left:worker} left: it deploys to a faulty machine again \
@@ -131,6 +143,10 @@ named! {
     StormKeepsWorker { left: u64 }:
         "Storm stalls here, too, with {left:worker} left: its `BlacklistScheduler` avoids lost \
         supervisors and slots, but no worker that still sends heartbeats",
+    /// A job stalls because the disk of a partition's leader hangs.
+    KafkaKeepsLeader { broker: Name }:
+        "Kafka stalls here, too, until {broker} is stopped: it stays the leader while its disk \
+        hangs, because only an I/O error takes a log directory offline (KIP-858, KAFKA-8733)",
     /// A job with Flink's profile has continued on fewer workers.
     FlinkLacksSlots { left: u64, needed: u64 }:
         "Flink's default scheduler stalls on {left} of {needed:worker}, unless they have free \
@@ -265,6 +281,8 @@ impl Warning {
     pub fn in_topology(mut self, topology: &str) -> Warning {
         if let Warning::NothingPublished { sink: name, .. }
         | Warning::NothingToLookUp { bolt: name, .. }
+        | Warning::LockWait { service: name, .. }
+        | Warning::LockNotReleased { service: name, .. }
         | Warning::MetadataIgnored { table: name, .. }
         | Warning::RowsAfterCommit { sink: name, .. }
         | Warning::PartitionCommitFails { sink: name, .. }

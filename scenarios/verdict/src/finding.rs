@@ -425,10 +425,17 @@ findings! {
     SkipDiffers { until: Span, worked: Span, twin_worked: Span }:
         "the run skips quiet time until {until}, and its last step or row was at {worked}; with \
         `phases.skip-quiet = false` it is at {twin_worked}",
-    /// The branch for the recovery time has another digest than the job without faults.
+    /// A branch has another digest than a whole run with its faults.
     BranchDiffers { branched: Span }:
-        "the copy of the run that continues without faults from {branched} differs from a run that \
-        never had any",
+        "the copy of the run that branches off at {branched} differs from a whole run with the \
+        same faults",
+    /// The busy time of a component depends on the scale.
+    ScaleDiffers { place: Name, percent: u64 }:
+        "{place} has {percent} % of the load that it has at half of the `scale`; choose a \
+        smaller one",
+    /// Only one of the two twins of a scaled job is broken.
+    ScaleBreaks { scale: u64 }:
+        "without faults the job is broken at a `scale` of {scale}, but not at another one",
     /// Sampled checks report a violation that the checks of all keys do not find.
     SampleDiffers { seed: u64 }:
         "the sampled checks of seed {seed} fail, but the run holds with `--audit all`",

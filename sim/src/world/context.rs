@@ -11,6 +11,7 @@ use crate::node::{
     MessageOf, Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol, RareEventOf,
     SiteOf, TimerId, Work, WriteError,
 };
+use crate::shared_server::SharedServer;
 use crate::time::{Instant, Span};
 use crate::watch::{Stamp, Watch, Watcher};
 use crate::world::kernel::{Envelope, Kernel};
@@ -215,17 +216,32 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
             return;
         }
         let node = &self.kernel.nodes[self.owner.slot as usize];
-        let busy = node.lanes.get(usize::from(lane.0)).map_or(Instant::ZERO, |l| l.busy_until);
+        let mut busy = node.lanes.get(usize::from(lane.0)).map_or(Instant::ZERO, |l| l.busy_until);
+        if let Some(server) = self.shared_server() {
+            busy = busy.max(*server.busy_until.entry(lane.0).or_insert(busy));
+        }
         let (from, duration) = (self.effect_time.max(busy), self.work_time(duration));
         let end =
             self.kernel.machine(self.me.machine).schedule_work(from.since(busy), from, duration);
+        if let Some(server) = self.shared_server() {
+            server.busy_until.insert(lane.0, end);
+        }
         self.occupy(lane, end);
+    }
+
+    #[inline]
+    fn shared_server(&mut self) -> Option<&mut SharedServer> {
+        self.kernel.machine(self.me.machine).server.as_mut().filter(|_| !self.stopped)
     }
 
     fn sleep(&mut self, lane: Lane, duration: Span) {
         if !self.stopped {
             self.occupy(lane, self.effect_time + self.work_time(duration));
         }
+    }
+
+    fn disk_hangs(&self) -> bool {
+        self.kernel.machines[usize::from(self.me.machine.0)].disk.hangs(self.kernel.now)
     }
 
     fn reserve(&mut self, site: SiteOf<P>, part: u32, bytes: u64) -> bool {
@@ -337,7 +353,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
 
     fn probe(&mut self, probe: ProbeOf<P>) {
         if !self.stopped {
-            self.kernel.probes[probe.index()] += 1;
+            *self.kernel.probes[probe.index()].entry(self.me).or_default() += 1;
         }
     }
 

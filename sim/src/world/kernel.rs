@@ -21,6 +21,7 @@ use crate::node::{
     BugOf, ConnId, DiskTicket, Event, Exit, IoStep, Lane, MachineId, MessageOf, NodeId, Process,
     TimerId,
 };
+use crate::sorted::SortedMap;
 use crate::time::{Instant, Span};
 use crate::world::datagrams::MessageFault;
 use crate::world::planted::{PlantedBugs, RareEvents};
@@ -217,7 +218,8 @@ pub(crate) struct Kernel<P: Process> {
     pub(crate) rare: RareEvents,
     /// Bytes that all processes have reserved.
     pub(crate) memory: u64,
-    pub(crate) probes: Vec<u64>,
+    /// Hits by probe and process.
+    pub(crate) probes: Vec<SortedMap<NodeId, u64>>,
     /// Time and event count at the last check that found that time had advanced.
     pub(crate) last_advance: (Instant, u64),
     pub(crate) meter: WorkMeter,

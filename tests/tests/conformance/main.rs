@@ -112,7 +112,7 @@ const SYSTEMS: &[System] = &[
         name: "trident",
         handles_case: trident::handles_case,
         run: trident::run,
-        expected: [14, 1, 0],
+        expected: [21, 3, 0],
     },
     System {
         name: "rabbitmq",

@@ -1,8 +1,8 @@
 //! Compares micro-batches with Trident's: the rows that each batch attempt reads, stores and emits.
 //!
-//! The cases drive the parts that sources and aggregating sinks of a cluster use. A case does not
-//! name its topology, so that is inferred from the field names in the output and their numbers of
-//! values.
+//! Cases of sums drive the parts that sources and aggregating sinks use. The others run in a
+//! cluster. A case does not name its topology, so that is inferred from the field names in the
+//! output and their numbers of values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,16 +13,12 @@ use stormglass_cluster::micro_batches::batch_table::{BatchTable, TableKind};
 use crate::{Outcome, first_difference};
 
 mod batches;
+mod cluster;
 
 /// Intended deviation from Trident: see [`BatchTable::roll_back`].
 const UNDO_RULE: &str = "a new attempt of a batch first takes back what the one before has stored";
-
-/// Supported field names in the output rows of a case.
-#[rustfmt::skip]
-const KNOWN_FIELDS: [&str; 17] = [
-    "after", "aggregates", "attempt", "batch", "count", "emits", "error", "fails", "new",
-    "newValues", "partition", "query", "returns", "stored", "stores", "sum", "value",
-];
+const ACK_RULE: &str = "a source keeps offsets, and does not ack or fail single records of a batch";
+const WINDOW_RULE: &str = "windows return to the end of the last batch, so no row counts twice";
 
 /// Whether a case was recorded from Trident.
 pub(crate) fn handles_case(folder: &str, _: &str) -> bool {
@@ -30,12 +26,8 @@ pub(crate) fn handles_case(folder: &str, _: &str) -> bool {
 }
 
 pub(crate) fn run(case: &Json) -> Outcome {
-    let columns = output_fields(case);
-    if !columns.iter().all(|name| KNOWN_FIELDS.contains(name)) {
-        return Outcome::NotRun("windows, joins, acks of records and further operators of Trident");
-    }
-    if case["parameters"].get("maxSpoutPending").is_some() {
-        return Outcome::NotRun("several batches at a time");
+    if cluster::handles_case(case) {
+        return run_in_cluster(case);
     }
     let (rows, undone_after) = match case["input"][0].get("batch") {
         Some(_) => (replay_table_calls(case).unwrap_or_else(|error| panic!("{error}")), None),
@@ -47,6 +39,44 @@ pub(crate) fn run(case: &Json) -> Outcome {
         Some(_) if undone_after.is_some_and(agrees_until) => Outcome::DiffersByDesign(UNDO_RULE),
         Some(difference) => Outcome::Differs(difference),
     }
+}
+
+fn rows_in<'a>(results: &'a Json, list: &str) -> &'a [Json] {
+    results[list].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn run_in_cluster(case: &Json) -> Outcome {
+    let results = cluster::replay(case);
+    for list in ["emitted", "processed", "committed"] {
+        if let Some(first) = first_difference(&[], rows_in(case, list), rows_in(&results, list)) {
+            return Outcome::Differs(first);
+        }
+    }
+    let rows = rows_in(&results, "output");
+    let Some(first) = difference(case, rows, usize::MAX) else { return Outcome::Equal };
+    let without = |rows: &[Json], fields: &[&str]| {
+        let is_kept = |row: &&Json| fields.iter().all(|field| row.get(field).is_none());
+        Vec::from_iter(rows.iter().filter(is_kept).cloned())
+    };
+    let recorded = rows_in(case, "output");
+    if without(recorded, &["spoutAck", "spoutFail"]) == rows {
+        return Outcome::DiffersByDesign(ACK_RULE);
+    }
+    let failure = recorded.iter().position(|row| row.get("fails").is_some());
+    if failure.is_some_and(|at| difference(case, rows, at).is_none())
+        && without(recorded, &["window"]) == without(rows, &["window"])
+    {
+        let mut calm = case.clone();
+        calm["parameters"]["fails"] = Json::Null;
+        let windows = |rows: &[Json]| {
+            let fired = rows.iter().filter(|row| row.get("window").is_some());
+            BTreeSet::from_iter(fired.map(|row| format!("{} {}", row["batch"], row["window"])))
+        };
+        if windows(rows) == windows(rows_in(&cluster::replay(&calm), "output")) {
+            return Outcome::DiffersByDesign(WINDOW_RULE);
+        }
+    }
+    Outcome::Differs(first)
 }
 
 /// Returns the field names that occur in a case's output rows.

@@ -2,6 +2,7 @@
 
 pub(crate) mod actions;
 pub(crate) mod budget;
+mod engine;
 mod lasting;
 pub(crate) mod machines;
 pub(crate) mod rare_events;

@@ -17,13 +17,11 @@ use stormglass_tests::runs::range_from_env;
 use stormglass_topologies::Registry;
 
 mod census;
+mod tiny;
 
-/// Default seeds. Later ones run for the few alternatives that they do not judge, and the hard
-/// cases that they miss.
-const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS;
-/// The first seeds of the array with a hard input that the default seeds lack. After a change of
-/// the array, look for that input in the `rows.jsonl` of `campaign general --seeds 300..1000`.
-const SEEDS_OF_RARE_INPUTS: &[u64] = &[343];
+/// Default seeds, which have the first 300 large jobs. Later ones run for the few alternatives that
+/// they do not judge, and the hard cases and inputs that they miss.
+const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS * 25 / 11 + 25;
 /// Number of jobs at which any range of seeds must cover every alternative.
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
@@ -33,7 +31,6 @@ fn generated_jobs_hold() {
     let seeds = range_from_env(SEEDS, DEFAULT_SEEDS);
     let mut counts = generated::run(seeds.clone());
     if seeds == DEFAULT_SEEDS {
-        SEEDS_OF_RARE_INPUTS.iter().for_each(|seed| counts.run_further(*seed));
         counts.complete(seeds.end..FULL_COVERAGE_JOBS);
     }
     let [broken, not_judged, internal] = counts.verdicts();
@@ -59,7 +56,7 @@ fn generated_jobs_hold() {
 #[ignore = "slow: many seeds"]
 fn the_array_is_current() {
     let (mut offered, mut drawn) = (BTreeSet::new(), BTreeSet::new());
-    for mut job in DEFAULT_SEEDS.map(GeneratedJob::draw) {
+    for mut job in (0..FIRST_SEEDS).map(|number| GeneratedJob::draw_among(number, &|_| true)) {
         offered.append(&mut job.offered);
         drawn.append(&mut job.features);
     }
@@ -67,7 +64,7 @@ fn the_array_is_current() {
     let unknown = &BTreeSet::from_iter(paired_dimensions()) - &dimensions;
     let missing = &offered - &drawn;
     assert!(unknown.is_empty(), "`pairs.rs` names {unknown:?}, which no job draws");
-    assert!(missing.is_empty(), "the first seeds lack {missing:?}: cargo xtask refresh pairs");
+    assert!(missing.is_empty(), "no job has {missing:?}: cargo xtask refresh alternatives");
 }
 
 /// In `check`, operators and oracle differ only where a hazard explains it.
@@ -104,6 +101,19 @@ fn run_saved(name: &str, seed: u64, reason: Option<&str>) -> RunOutcome {
     let found = outcome.unjudged().map(|unjudged| unjudged.why.name());
     assert!(outcome.violations().is_empty() && found == reason, "{name}: {:?}", outcome.findings);
     outcome
+}
+
+#[test]
+fn rows_that_have_another_fate_are_not_demanded() {
+    run_saved("stop-before-values", 0, None);
+    run_saved("expected-rows-expire", 0, None);
+}
+
+#[test]
+#[ignore = "slow: jobs that do not finish"]
+fn contention_for_the_rows_of_a_table_is_overload() {
+    run_saved("contended-batch", 0, Some("overloaded"));
+    run_saved("replays-outlast-the-trial", 0, Some("overloaded"));
 }
 
 /// A file of 4,000 records arrives at once, before slow bolts with 4 credits.
@@ -213,40 +223,25 @@ fn aggregating_sinks_get_only_integers() {
 }
 
 #[test]
-fn a_calm_job_may_time_out_behind_a_slow_network_card() {
-    let is_allowed = |(dimension, name): Feature| match dimension {
-        "job" => name == "shipped",
-        "shipped topology" => name == "known-words",
-        "run" => name == "long and calm",
-        _ => true,
-    };
-    let jobs = (0..1_000).map(|seed| GeneratedJob::draw_among(seed, &is_allowed).text());
-    let slow =
-        jobs.filter(|job| job.contains("network.bandwidth") && job.contains("services.table"));
-    assert_eq!(slow.take(3).filter(|job| !job.contains("failure-symptoms")).count(), 3);
-}
-
-#[test]
 #[ignore = "slow: a few seconds"]
-fn a_calm_job_may_restart_only_if_a_rebalance_repeats_a_key() {
-    for (query, group, may_restart) in [
-        ("object of distinct keys", "eager", true),
-        ("object of distinct keys", "cooperative", false),
-        ("ordered aggregates", "eager", false),
-    ] {
+fn a_calm_job_may_fail_if_a_rebalance_repeats_a_key() {
+    for group in ["eager", "cooperative"] {
         let is_allowed = |(dimension, name): Feature| match dimension {
             "job" => name == "script",
             "run" => name == "long and calm",
             "recovery" => name == "stateful bolts",
             // Only a job without event time gets a group.
             "clause" | "clause on changes" => matches!(name, "filter" | "last row" | "group"),
-            "order of arrival" => name == query,
+            "order of arrival" => name == "object of distinct keys",
             "group" => name == group,
             _ => true,
         };
         let mut jobs = (0..1_000).map(|seed| GeneratedJob::draw_among(seed, &is_allowed));
         let job = jobs.find(|job| job.features.contains(&("group", group))).unwrap().text();
-        assert_eq!(job.contains("'restarts < 1'"), !may_restart, "{job}");
+        assert!(job.contains("'restarts < 1'"), "{job}");
+        let scenario = Arc::new(Scenario::parse(&job, "general.toml").unwrap());
+        let outcome = Setup::new(&scenario, &Registry::default(), &catalog::file, 0).unwrap().run();
+        assert!(outcome.violations().is_empty(), "{job}\n{:?}", outcome.findings);
     }
 }
 

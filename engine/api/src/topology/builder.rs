@@ -78,6 +78,7 @@ pub struct ComponentBuilder {
     name: SmolStr,
     kind: ComponentKind,
     declared_idempotent: bool,
+    upserts: bool,
     parallelism: u16,
     cpu: Span,
     snapshot_cpu: Span,
@@ -242,6 +243,11 @@ impl TopologyBuilder {
         let found = components.find(|c| c.name == sink && matches!(c.kind, ComponentKind::Sink(_)));
         found.map(|c| c.kind = ComponentKind::Sink(delivery)).is_some()
     }
+    /// Makes a sink [upsert](ComponentBuilder::upserts). Returns false if it does not exist.
+    pub fn set_upserts(&mut self, sink: &str) -> bool {
+        let sink = self.component_mut(sink).filter(|c| matches!(c.kind, ComponentKind::Sink(_)));
+        sink.map(ComponentBuilder::upserts).is_some()
+    }
     /// Names the service of a component, as [`ComponentBuilder::service`] does. Returns false if
     /// there is no such component.
     pub fn set_service(&mut self, component: &str, service: &str) -> bool {
@@ -285,6 +291,7 @@ impl TopologyBuilder {
             name,
             kind,
             declared_idempotent: false,
+            upserts: false,
             parallelism,
             cpu: DEFAULT_CPU,
             snapshot_cpu: Span::ZERO,
@@ -482,6 +489,18 @@ impl ComponentBuilder {
     pub fn idempotent(&mut self) -> &mut Self {
         self.delivery(Delivery::Idempotent)
     }
+    /// Makes a transactional sink write by key, as an [idempotent](ComponentBuilder::idempotent)
+    /// one does. The rows change when a checkpoint completes.
+    pub fn upserts(&mut self) -> &mut Self {
+        self.upserts = true;
+        match self.kind {
+            ComponentKind::Sink(_) => self,
+            _ => self.reject_call("only a sink upserts: move `.upserts()` there"),
+        }
+    }
+    fn commits_upserts(&self) -> bool {
+        self.upserts && matches!(self.kind, ComponentKind::Sink(Delivery::Transactional))
+    }
     /// Makes a sink aggregating: it stores the sum of the last field, an integer, per key. As with
     /// an idempotent sink, one task handles all tuples of a key. Requires micro-batches.
     pub fn aggregating(&mut self) -> &mut Self {
@@ -637,9 +656,10 @@ impl ComponentBuilder {
         self.check_requirements(&inputs, components)?;
         let is_keyless = |input: &Input| !matches!(input.grouping, Grouping::Fields(_));
         if let ComponentKind::Sink(how) = self.kind
-            && how.is_keyed()
+            && (how.is_keyed() || self.commits_upserts())
             && let Some(at) = inputs.iter().position(is_keyless)
         {
+            let how = if how.is_keyed() { how.name() } else { "upsert" };
             return Err(self.error(format!(
                 "it is an {how} sink, so its input from `{}` needs a key: add \
                  `.key(&[\"FIELD\"])` after the subscription",
@@ -653,6 +673,7 @@ impl ComponentBuilder {
             name: self.name.clone(),
             kind: self.kind.clone(),
             declared_idempotent: self.declared_idempotent,
+            upserts: self.commits_upserts(),
             parallelism: self.parallelism,
             first_task: TaskId(first_task),
             default_stream: default_stream.map(|at| StreamId(at as u16)),
@@ -671,6 +692,7 @@ impl ComponentBuilder {
             manual_ack,
             tick: self.declared.tick,
             is_external: self.declared.is_external,
+            sometimes: self.declared.sometimes.clone(),
             host: self.declared.host.clone(),
             table: self.declared.table,
             lookup_capacity: self.declared.lookup_capacity.map_or(DEFAULT_LOOKUPS, u32::from),
@@ -798,7 +820,8 @@ impl ComponentBuilder {
             )));
         };
         let declared = &streams[at];
-        let is_keyed_sink = matches!(self.kind, ComponentKind::Sink(how) if how.is_keyed());
+        let is_keyed_sink = self.commits_upserts()
+            || matches!(self.kind, ComponentKind::Sink(how) if how.is_keyed());
         let by =
             if is_keyed_sink && !key.is_empty() { &GroupingSpec::Fields(key.clone()) } else { by };
         let positions = |names| self.positions(names, &declared.fields);

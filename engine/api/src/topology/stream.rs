@@ -80,6 +80,7 @@ pub struct Declarer {
     pub(crate) manual_ack: bool,
     pub(crate) tick: Option<Span>,
     pub(crate) is_external: bool,
+    pub(crate) sometimes: Vec<&'static str>,
     pub(crate) host: Option<alloc::sync::Arc<dyn core::any::Any + Send + Sync>>,
     /// Components whose state is read, each with its key fields.
     pub(crate) reads: Vec<(SmolStr, Vec<SmolStr>)>,
@@ -114,6 +115,11 @@ impl Declarer {
             false => &mut self.operator_cells,
         };
         cells.push(*state);
+        self
+    }
+    /// Declares a situation that a campaign must reach, even if no run calls its `sometimes`.
+    pub fn sometimes(&mut self, name: &'static str) -> &mut Self {
+        self.sometimes.push(name);
         self
     }
     /// Returns the slot of the next keyed state, for a bolt that adds states to those of another.

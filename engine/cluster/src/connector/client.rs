@@ -6,6 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::component::{Sometimes, always};
 use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::Span;
 
@@ -74,6 +75,17 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
     /// The worker's host: clocks, random numbers, planted bugs and observations.
     pub fn host(&mut self) -> &mut Cx<'b> {
         self.cx
+    }
+
+    /// Fails the run unless `condition` is true.
+    #[track_caller]
+    pub fn always(&mut self, name: &'static str, condition: bool) {
+        always(name, condition);
+    }
+
+    /// Reports whether a situation is reached. A campaign fails unless some seed reaches it.
+    pub fn sometimes(&mut self, name: &'static str, condition: bool) {
+        self.cx.detail(&Sometimes { name, condition });
     }
 
     /// Sends a request to the first process of the service, as [`ServiceClient::send_to`] does.

@@ -17,6 +17,7 @@ use stormglass_sim::node::{ConnId, Event};
 use stormglass_sim::sorted::SortedMap;
 
 use super::output::{self, OutputId, SinkRecord};
+use super::sink::SinkBatch;
 use super::{ServiceProcess, ServiceSetup};
 use crate::context::Cx;
 use crate::message::Message;
@@ -24,6 +25,7 @@ use crate::message::service::{ClientId, Envelope, MessageBody};
 use crate::observation::Observation;
 use crate::services::fence::Fence;
 use crate::services::journal::{Journal, JournalEvent};
+use crate::services::locks::{self, LockQueue};
 use crate::services::replies::Replies;
 
 /// A model of an external system. Its state must follow from its requests alone.
@@ -40,11 +42,22 @@ pub trait ExternalSystem: Clone + fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// Returns the [`locks`] for which a request waits, if other jobs share the service.
+    fn needed_locks(&self, _request: &Self::Request) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// Returns the locks that this job holds. `pending` requests are admitted, but not applied yet.
+    fn held_locks(&self, _pending: &[&Self::Request]) -> Vec<u64> {
+        Vec::new()
+    }
+
     /// Drops the state that the real system loses in a crash.
     fn on_restart(&mut self, _cx: &mut SystemContext) {}
 
     /// Returns the records that readers see, for a comparison with the reported ones. For a
-    /// transactional sink, these are all its committed records. `None` skips that check.
+    /// transactional sink, these are all its committed records that no upsert has replaced.
+    /// `None` skips that check.
     fn rows(&self) -> Option<Vec<SinkRecord>> {
         None
     }
@@ -70,6 +83,7 @@ enum Pass {
 #[derive(Clone, Debug, Default)]
 struct ReportCounts {
     commits: u32,
+    shared_writes: u32,
     /// Newest transaction of each writer, with its number of staged records.
     staged: SortedMap<(TaskId, Generation), (CheckpointId, u32)>,
 }
@@ -125,6 +139,29 @@ impl SystemContext<'_, '_> {
         }
     }
 
+    /// Whether other jobs share the service, and the request is applied for the first time.
+    pub fn is_new_to_other_jobs(&mut self) -> bool {
+        self.pass == Pass::First && self.cx.shared_server().is_some()
+    }
+
+    /// Replaces the rows of a table that [other jobs read](locks::foreign_row). Returns false if
+    /// the service is not shared, or if this was done before a crash.
+    pub fn share_rows(&mut self, table: &str, batch: &SinkBatch) -> bool {
+        self.counts.shared_writes += 1;
+        let (port, number) = (self.cx.me().port, self.counts.shared_writes);
+        let Some(server) = self.cx.shared_server() else { return false };
+        if self.pass != Pass::First && server.last_writes.get(&port) >= Some(&number) {
+            return false;
+        }
+        server.last_writes.insert(port, number);
+        for record in batch.records() {
+            let id = locks::row_lock(table, record.id.key);
+            let row = (!batch.is_deletion(&record.values)).then_some(record);
+            server.rows.insert(id, (port, row.encode()));
+        }
+        true
+    }
+
     /// Returns whether a planted bug acts here.
     pub fn bug(&mut self, bug: PlantedBug) -> bool {
         self.cx.bug(bug)
@@ -152,6 +189,7 @@ pub struct DurableService<S: ExternalSystem> {
     fence: Fence,
     is_fenced: bool,
     replies: Replies,
+    locks: LockQueue,
     journal: Journal,
     queued: Entries<S::Request>,
     syncing: Entries<S::Request>,
@@ -166,6 +204,7 @@ impl<S: ExternalSystem> DurableService<S> {
             fence: Fence::new(setup.resource()),
             is_fenced: setup.binding().is_fenced,
             replies: Replies::default(),
+            locks: LockQueue::default(),
             journal: Journal::new(&format!("{}/transactions.log", setup.binding().name)),
             queued: Entries::default(),
             syncing: Entries::default(),
@@ -244,6 +283,15 @@ impl<S: ExternalSystem> DurableService<S> {
         }
     }
 
+    /// Admits the requests that no other job holds up, and shows the others this job's locks.
+    fn update_locks(&mut self, cx: &mut Cx) {
+        for (conn, request) in self.locks.take_ready(cx) {
+            self.on_request(conn, &request, cx);
+        }
+        let pending = self.syncing.requests.iter().chain(&self.queued.requests).flatten();
+        locks::hold(self.system.held_locks(&Vec::from_iter(pending)), cx);
+    }
+
     fn enqueue(
         &mut self,
         request: Option<S::Request>,
@@ -279,6 +327,8 @@ impl<S: ExternalSystem> DurableService<S> {
 impl<S: ExternalSystem> ServiceProcess for DurableService<S> {
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
+        self.locks.on_event(&event);
+        let is_shared = cx.shared_server().is_some();
         match event {
             Event::Start => self.on_start(cx),
             Event::Disk { ticket, result } => {
@@ -293,10 +343,17 @@ impl<S: ExternalSystem> ServiceProcess for DurableService<S> {
             Event::Received { conn, message: Message::Fence { generation, spared }, .. } => {
                 self.replies.write(conn, self.fence.on_request(generation, spared, cx), cx);
             }
+            Event::Received { conn, message: Message::Service(request), .. } if is_shared => {
+                let needed = request.body().map(|request| self.system.needed_locks(request));
+                self.locks.push(conn, request, needed.unwrap_or_default(), cx);
+            }
             Event::Received { conn, message: Message::Service(request), .. } => {
                 self.on_request(conn, &request, cx);
             }
             _ => {}
+        }
+        if is_shared && self.journal.is_ready() {
+            self.update_locks(cx);
         }
     }
 

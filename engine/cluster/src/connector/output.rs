@@ -35,6 +35,10 @@ pub struct OutputId {
 }
 
 impl OutputId {
+    pub const fn has_key(&self) -> bool {
+        self.delivery.is_keyed() || self.key != 0
+    }
+
     /// Returns the transaction of the record, as the checkers identify it.
     pub fn transaction(&self) -> (TaskId, Generation, CheckpointId) {
         (self.task, self.generation, self.checkpoint)

@@ -21,11 +21,12 @@ use core::fmt;
 use core::ops::{Deref, DerefMut};
 
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_api::ids::{CheckpointId, Generation};
+use stormglass_api::ids::{CheckpointId, Generation, Txid};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, Delivery, Topology};
 use stormglass_api::value::Value;
 
+use super::BoundConnector;
 use super::client::{ClientEvent, ServiceClient};
 use super::output::{OutputId, SinkRecord};
 use crate::message::service::MessageBody;
@@ -41,6 +42,14 @@ pub struct SinkSetup<'a> {
 }
 
 impl SinkSetup<'_> {
+    /// Whether the sink's transactions replace and delete the rows of a table by key.
+    pub fn commits_upserts(&self) -> bool {
+        let merges = |id| self.topology.service(id).connector().merges_upserts();
+        self.component.upserts
+            && self.delivery.is_transactional()
+            && self.component.service.is_some_and(merges)
+    }
+
     /// Returns `writer` if the sink has one of the `supported` deliveries.
     ///
     /// # Errors
@@ -76,6 +85,15 @@ pub trait SinkWriter: SinkWriterClone + fmt::Debug + Send + Sync {
 
     /// Sends or buffers records.
     fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext);
+
+    /// Writes the task's rows of a micro-batch at its commit, with
+    /// `micro-batches.partition-persist`. A flush follows, which is the only call for a task
+    /// without rows. Ids ascend. After a restart only the last can come again.
+    fn persist(&mut self, _txid: Txid, rows: &[SinkBatch], cx: &mut SinkContext) {
+        for batch in rows {
+            self.write(batch, cx);
+        }
+    }
 
     /// Makes all records so far durable, in a sink without transactions. Returns true if
     /// [`SinkProgress::Flushed`] will follow, and false if nothing was written since the last call.
@@ -183,7 +201,7 @@ pub struct SinkBatch {
     /// Index of the first record among the task's outputs in this generation.
     pub first_sequence: u32,
     pub delivery: Delivery,
-    /// Whether the sink is idempotent, and the first field of the tuples is `change`.
+    /// Whether the sink upserts, and the first field of the tuples is `change`.
     pub has_changes: bool,
 }
 

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{Generation, TaskId};
+use stormglass_sim::node::NodeId;
 use stormglass_sim::payload::Payload;
 
 use crate::model::files::{FileId, FileReadError, FileRef};
@@ -45,6 +46,15 @@ pub struct PutPacket {
     /// Checksum of the whole file.
     pub checksum: u64,
     pub data: Payload,
+}
+
+/// A test of a chain of stores and of the links between them.
+#[derive(Clone, Debug, Encode)]
+pub struct StorePing {
+    /// Indices of the stores.
+    pub route: Vec<u16>,
+    /// Processes that the ping has yet to visit, last first.
+    pub hops: Vec<NodeId>,
 }
 
 /// Orders a store to copy one of its files to another store, or to verify that store's copy.

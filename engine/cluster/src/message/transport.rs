@@ -55,6 +55,7 @@ impl Message {
     pub fn addressee(&self) -> Option<(Addressee, Generation)> {
         let (task, generation) = match self {
             Message::Trigger { generation, to, .. }
+            | Message::CommitBatch { generation, to, .. }
             | Message::AbortCheckpoint { generation, to, .. } => return Some((*to, *generation)),
             Message::Complete { permit, to } => return Some((*to, permit.generation())),
             Message::Step(step) => return Some((step.to, step.generation)),
@@ -70,6 +71,7 @@ impl Message {
         let mut message = self.clone();
         match &mut message {
             Message::Trigger { to, .. }
+            | Message::CommitBatch { to, .. }
             | Message::AbortCheckpoint { to, .. }
             | Message::Complete { to, .. } => *to = Addressee::Task(task),
             Message::Step(step) => (step.to, step.lane) = (Addressee::Task(task), on_lane),

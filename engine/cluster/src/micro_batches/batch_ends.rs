@@ -62,6 +62,10 @@ impl BatchEnds {
         self.last_checkpoint = Some(checkpoint);
     }
 
+    pub fn last_checkpoint(&self) -> Option<CheckpointId> {
+        self.last_checkpoint
+    }
+
     pub fn next_end(&self) -> &[Root] {
         &self.next_end
     }

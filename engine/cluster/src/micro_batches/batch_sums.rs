@@ -7,7 +7,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{CheckpointId, Txid};
+use stormglass_api::ids::CheckpointId;
 
 use crate::model::sums::Sum;
 
@@ -27,17 +27,15 @@ impl OpenSums {
         add(&mut self.unwritten, key, Sum { value, records: 1 });
     }
 
-    /// Ends the batch after the completed checkpoint `base`, possibly again. Returns its
-    /// transaction id and its sums.
-    pub fn end_batch(&mut self, base: Option<CheckpointId>) -> (Txid, Vec<(u64, Sum)>) {
+    /// Ends the batch after the completed checkpoint `base`, possibly again. Returns its sums.
+    pub fn end_batch(&mut self, base: Option<CheckpointId>) -> Vec<(u64, Sum)> {
         if core::mem::replace(&mut self.base, base) != base {
             self.written.clear();
         }
         for (key, sum) in core::mem::take(&mut self.unwritten) {
             add(&mut self.written, key, sum);
         }
-        let sums = self.written.iter().map(|(key, sum)| (*key, *sum)).collect();
-        (Txid(base.map_or(0, |before| before.0) + 1), sums)
+        self.written.iter().map(|(key, sum)| (*key, *sum)).collect()
     }
 }
 

@@ -21,7 +21,7 @@ pub struct PlacementGoal {
     pub version: u32,
     /// Number of workers to use; `None` for all but the spares.
     pub workers: Option<u16>,
-    /// Number of executors by component. Other components have one executor per task.
+    /// Number of executors by component. Other components keep those of their start.
     pub executors: SortedMap<ComponentId, u16>,
 }
 

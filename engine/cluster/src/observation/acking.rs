@@ -87,8 +87,10 @@ pub enum AckingEvent {
         number: u64,
         /// Number of tuples consumed, over all incarnations.
         tuples: u64,
-        /// Current number of batches that wait for any task.
-        waiting: u32,
+        /// Number of batches consumed, over all incarnations.
+        batches: u64,
+        /// Number of batches that this transaction sends to tasks.
+        emitted: u32,
     },
     /// With changelogs: a task begins with the state that it had after a transaction.
     #[name = "task-began"]

@@ -105,4 +105,19 @@ pub enum InputEvent {
         /// Generation of the task.
         generation: Generation,
     },
+    /// One of several brokers has committed a sink's records, whose reports follow. A new leader
+    /// may report the same batch again.
+    #[text = "wrote a {is_duplicate:repeated|new} batch of {generation} at {partition}@{offset}"]
+    BatchCommitted {
+        /// The partition.
+        partition: Partition,
+        /// Position of the batch in its log.
+        offset: u64,
+        /// Generation of the sink.
+        generation: Generation,
+        /// Number that increases with each batch of the task, to any partition.
+        order: u32,
+        /// Whether a producer without idempotence has sent the records again.
+        is_duplicate: bool,
+    },
 }

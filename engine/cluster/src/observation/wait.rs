@@ -30,6 +30,8 @@ pub enum Wait {
     Flush { after: CheckpointId },
     #[text = "{is_complete:its service to commit|the completion of} checkpoint {checkpoint:#}"]
     Commit { checkpoint: CheckpointId, is_complete: bool },
+    #[text = "the order to commit the batch of checkpoint {checkpoint:#}"]
+    BatchCommit { checkpoint: CheckpointId },
     #[text = "the answer to a fetch{next: from *|}"]
     Fetch { next: Option<Root> },
     #[text = "the acks of {pending:record}, with {failed} more to replay"]

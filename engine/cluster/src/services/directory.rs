@@ -10,7 +10,7 @@ use smol_str::SmolStr;
 use stormglass_api::planted::{PlantedBug, RareEvent};
 use stormglass_sim::node::{
     BlockingDisk, ConnId, Context, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane,
-    NodeId, TimerId, Work, WriteError,
+    NodeId, SharedServer, TimerId, Work, WriteError,
 };
 use stormglass_sim::time::{Instant, Span};
 
@@ -83,6 +83,8 @@ impl Context<ClusterProtocol> for Confined<'_, '_> {
     forward! { &self:
         me() -> NodeId;
         incarnation() -> u32;
+        speed() -> u64;
+        disk_hangs() -> bool;
         now() -> Instant;
         elapsed() -> Instant;
         wall_clock() -> Instant;
@@ -99,6 +101,7 @@ impl Context<ClusterProtocol> for Confined<'_, '_> {
         set_timer(lane: Lane, after: Span, token: u64) -> TimerId;
         cancel_timer(timer: TimerId) -> bool;
         random() -> u64;
+        shared_server() -> Option<&mut SharedServer>;
         spend(lane: Lane, duration: Span);
         sleep(lane: Lane, duration: Span);
         reserve(site: Site, part: u32, bytes: u64) -> bool;

@@ -36,8 +36,6 @@ pub struct Upload {
     pub(super) route: Vec<u16>,
     /// Time of the pipeline's start or of its last acknowledgement.
     pub(super) active_at: Instant,
-    /// Whether the stores of this pipeline have been suspected.
-    pub(super) is_late: bool,
     sent: u32,
     acked: u32,
     failed: Replicas,
@@ -63,7 +61,6 @@ impl Upload {
             pipeline: 0,
             route: Vec::new(),
             active_at: Instant::ZERO,
-            is_late: false,
             sent: 0,
             acked: 0,
             failed: Replicas::default(),
@@ -95,7 +92,6 @@ impl Upload {
     pub fn begin(&mut self, route: Vec<u16>) {
         assert!(!route.is_empty(), "a pipeline has a store");
         self.pipeline += 1;
-        self.is_late = false;
         (self.route, self.sent, self.acked) = (route, 0, 0);
     }
 

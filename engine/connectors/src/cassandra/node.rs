@@ -51,6 +51,7 @@ const MAIN: Lane = Lane(0);
 const MESSAGE_CPU: Span = Span::micros(5);
 /// Interval at which a node checks for timed-out requests.
 const TICK: Span = Span::millis(100);
+const MIN_IDLE_TICK: Span = Span::millis(5);
 
 /// Request number for messages whose reply is ignored.
 const NO_REPLY: u32 = 0;
@@ -77,6 +78,8 @@ pub struct TableNode {
     requests: SortedMap<u32, ReplicaRequest>,
     /// Conditional writes that wait for votes.
     conditional: SortedMap<u32, ConditionalWrite>,
+    /// The highest ballot of this incarnation. Replicas ignore one that is used twice.
+    last_ballot: i64,
     seen_increments: SeenIncrements,
     /// Rows that each node has not confirmed.
     hints: Vec<LatestRows>,
@@ -103,6 +106,7 @@ impl TableNode {
             last_request: 0,
             requests: SortedMap::new(),
             conditional: SortedMap::new(),
+            last_ballot: 0,
             seen_increments: SeenIncrements::default(),
             hints: alloc::vec![LatestRows::default(); setup.nodes().len()],
             bootstrap_from: None,
@@ -155,7 +159,7 @@ impl ServiceProcess for TableNode {
                 self.tick(cx);
                 let writes = self.requests.values().filter(|request| request.read_key.is_none());
                 cx.detail(&HandoffReport::TickEnded { pending_writes: writes.count() });
-                cx.set_timer(MAIN, TICK, 0);
+                cx.set_timer(MAIN, self.tick_interval(cx), 0);
             }
             _ => {}
         }
@@ -318,6 +322,12 @@ impl TableNode {
             return self.send_to_replicas(ReplicaRequest { returns_rows: true, ..repair }, cx);
         }
         reply(client, read.rows, cx);
+    }
+
+    /// Ticks time the back-off of conditional writes, which is shorter in a faster world.
+    fn tick_interval(&self, cx: &Cx) -> Span {
+        let tick = if self.last_ballot == 0 { TICK } else { cx.work_time(TICK) };
+        if self.conditional.is_empty() { tick.max(MIN_IDLE_TICK) } else { tick }
     }
 
     /// Expires requests, retries refused ballots, sends hints, and runs bootstrap and repair.

@@ -3,7 +3,7 @@
 //! Simulated producers append the input to its `logs`, and sources fetch from them. Each record is
 //! appended once, however often it is sent, because producers number their records (KIP-98).
 //! Retention deletes old segments; a fetch for them returns the first retained offset (Kafka's
-//! `OFFSET_OUT_OF_RANGE`). All that jobs write goes through the log of `requests`, and `replicas`
+//! `OFFSET_OUT_OF_RANGE`). All that jobs write goes through the logs of `requests`, and `replicas`
 //! keeps several brokers in sync.
 
 use alloc::boxed::Box;
@@ -32,9 +32,12 @@ use stormglass_sim::time::{Instant, Span};
 use super::group::ConsumerGroupSettings;
 use super::group::members::HostedMembers;
 use super::joined::TopicContents;
+use super::layout::{COORDINATOR_LOG, LogLayout};
+use super::messages::{MetadataReply, MetadataRequest};
 use super::source::JoinedFetch;
-use super::state::BrokerState;
-use super::state::read_topic::ReadTopic;
+use super::state::entry::{LogRequest, StateChange};
+use super::state::read_topic::TopicReplicas;
+use super::state::{BrokerState, LogSettings};
 use crate::kafka::bugs;
 
 mod logs;
@@ -59,8 +62,9 @@ pub struct Broker {
     replies: Replies,
     /// Whether the last record of each partition has been served.
     drained: Vec<bool>,
-    /// `None` if jobs only read.
-    requests: Option<Box<RequestLog>>,
+    layout: Arc<LogLayout>,
+    /// The coordinator's log, and those of the layout. Empty if jobs only read.
+    requests: Vec<RequestLog>,
     /// Replication state, if there are several brokers.
     replicas: Option<Box<ReplicaManager>>,
     rewind_fault: Option<RewindFault>,
@@ -84,6 +88,7 @@ impl Broker {
     /// Creates a broker whose sinks' topics have this number of partitions.
     pub(super) fn new(
         sink_partitions: Option<u16>,
+        is_idempotent: bool,
         group: Option<ConsumerGroupSettings>,
         setup: &ServiceSetup<'_>,
     ) -> Self {
@@ -99,29 +104,37 @@ impl Broker {
             || deployments.sinks().iter().any(|sink| sink.service == Some(service))
             || cluster.changelog_service() == Some(service);
         let is_replicated = setup.nodes().len() > 1;
+        let layout = Arc::new(LogLayout::new(cluster, service, sink_partitions));
+        let numbers = if has_requests { 0..layout.count } else { 0..0 };
+        // The request logs of all services are numbered in turn, after the partitions of the input.
+        let services = deployments.topologies().map(|job| job.services().len()).fold(1, Ord::max);
+        let partition_of = |number: u16| Partition(count + service.0 + number * services as u16);
         let logs = BrokerLogs::new(LogSetup {
             service: &setup.binding().name,
             input,
             partitions: partitions.map(Partition).collect(),
             retention: cluster.retention,
-            // The request log of each service is numbered after the partitions of the input.
-            requests: has_requests.then_some(Partition(count + service.0)),
+            requests: numbers.clone().map(partition_of).collect(),
             snapshot_after: cluster.sink.rewrite_after,
             is_replicated,
         });
-        let requests = || {
-            let state = BrokerState::new(cluster, service, sink_partitions);
-            Box::new(RequestLog::new(
-                logs.input_count(),
-                state,
+        let requests = numbers.map(|number| {
+            let layout = Arc::clone(&layout);
+            let log =
+                LogSettings { layout, number, partition: partition_of(number), is_idempotent };
+            let group = group.filter(|_| number == COORDINATOR_LOG);
+            RequestLog::new(
+                logs.input_count() + usize::from(number),
+                BrokerState::new(cluster, service, sink_partitions, log),
                 group.map(|settings| HostedMembers::new(cluster, settings)),
                 is_replicated,
                 cluster.sink.service,
-            ))
-        };
+            )
+        });
         Broker {
             replicas: is_replicated.then(|| Box::new(ReplicaManager::new(setup, &logs))),
-            requests: has_requests.then(requests),
+            requests: requests.collect(),
+            layout,
             drained: alloc::vec![false; logs.input_count()],
             logs,
             fence: Fence::new(setup.resource()),
@@ -142,12 +155,30 @@ impl Broker {
 
     /// Returns the topic that another job reads, once it has ended.
     pub fn sealed_topic(&self) -> Option<TopicContents> {
-        self.requests.as_ref()?.state.sealed_topic()
+        let cluster = &self.requests.first()?.state.cluster;
+        let sink = cluster.shared_topics.published?.sink;
+        self.read_topic()?.contents(|id| cluster.topology.component_of(id.task).id == sink)
     }
 
-    /// Whether this broker leads the topics of sinks, and all of them are compacted.
+    /// Whether this broker is the coordinator, and all topics of sinks are compacted.
     pub fn lists_rows(&self) -> bool {
-        self.requests.as_ref().is_some_and(|log| log.is_reported && log.state.keeps_all_rows())
+        self.requests.first().is_some_and(|log| log.is_reported && log.state.keeps_all_rows())
+    }
+
+    /// Lists the rows of each log from its newest leader, if `brokers` has one for each.
+    pub fn rows_among(&self, brokers: &[&Broker]) -> Option<Vec<Observation>> {
+        let mut rows = self.lists_rows().then(Vec::new)?;
+        for number in 0..self.requests.len() {
+            rows.extend(leading_state(brokers, number)?.rows());
+        }
+        rows.push(Observation::RowsKept { rows: rows.len() as u64 });
+        Some(rows)
+    }
+
+    /// Whether the leaders among `brokers` have completed all commits in the other logs.
+    pub fn is_settled(&self, brokers: &[&Broker]) -> bool {
+        let is_settled = |log| leading_state(brokers, log).is_some_and(BrokerState::is_settled);
+        self.replicas.is_none() || (0..self.requests.len()).all(is_settled)
     }
 
     /// Returns (partition, epoch, broker) for each in-sync replica of the partitions that this
@@ -157,21 +188,24 @@ impl Broker {
     }
 }
 
+/// Returns the state of a log, if the newest one is that of a leader.
+fn leading_state<'a>(brokers: &[&'a Broker], number: usize) -> Option<&'a BrokerState> {
+    let replicas = brokers.iter().map(|&broker| &broker.requests[number]);
+    let newest = replicas.max_by_key(|log| (log.applied, log.is_reported))?;
+    newest.is_reported.then_some(&newest.state)
+}
+
 impl ServiceProcess for Broker {
     fn timer_role(&self, timer: IdleTimer) -> TimerRole {
-        let is_expiry = self.requests.as_ref().is_some_and(|log| log.has_timer(timer.id));
+        let is_expiry = self.requests.first().is_some_and(|log| log.has_timer(timer.id));
         let is_replicated = self.replicas.as_ref().is_none_or(|all| all.is_idle(&self.logs));
-        TimerRole::Poll.only_if(is_replicated && !is_expiry)
+        let is_settled = self.requests.iter().all(|log| log.state.is_settled());
+        TimerRole::Poll.only_if(is_replicated && !is_expiry && is_settled)
     }
 
     fn on_skip(&mut self, skip: QuietSkip) {
         self.replicas.iter_mut().for_each(|replicas| replicas.on_skip(skip.length));
         self.requests.iter_mut().for_each(|requests| requests.on_skip(skip.length));
-    }
-
-    fn rows(&self) -> Vec<Observation> {
-        let requests = self.requests.as_ref().filter(|_| self.lists_rows());
-        requests.map_or(Vec::new(), |requests| requests.state.final_rows())
     }
 
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
@@ -185,7 +219,8 @@ impl ServiceProcess for Broker {
                 self.logs.start(cx);
             }
             (Event::Disk { ticket, result }, replicas) => {
-                match (self.logs.on_disk(*ticket, result.as_ref(), cx), replicas, &self.requests) {
+                let has_advanced = self.logs.on_disk(*ticket, result.as_ref(), cx);
+                match (has_advanced, replicas, self.requests.first()) {
                     (Err(_), ..) => return cx.exit(),
                     (Ok(true), Some(replicas), _) => replicas.on_durable(&mut self.logs, cx),
                     (Ok(true), None, Some(requests)) => {
@@ -200,7 +235,7 @@ impl ServiceProcess for Broker {
             (Event::Received { conn, .. }, _) if !self.logs.is_ready() => return cx.close(*conn),
             (Event::Datagram { .. }, _) if !self.logs.is_ready() => return,
             (Event::Timer { timer, .. }, _)
-                if self.requests.as_ref().is_some_and(|log| log.has_timer(*timer)) =>
+                if self.requests.first().is_some_and(|log| log.has_timer(*timer)) =>
             {
                 self.requests.iter_mut().for_each(|requests| requests.on_expiry_timer());
                 return self.on_logs_changed(cx);
@@ -216,11 +251,24 @@ impl ServiceProcess for Broker {
             {
                 return cx.send(*from, Message::service(request.client, Ping));
             }
+            (Event::Datagram { from, message: Message::Service(request) }, Some(replicas))
+                if request.body::<MetadataRequest>().is_some() =>
+            {
+                let leaders = self.requests.iter().filter_map(|requests| {
+                    Some((requests.state.log.number, replicas.leadership(requests.log)?))
+                });
+                let reply = MetadataReply(leaders.collect());
+                return cx.send(*from, Message::service(request.client, reply));
+            }
             (Event::Datagram { from, message }, Some(replicas)) => {
                 if let Message::Service(envelope) = message
                     && let Some(message) = envelope.body::<Replication>()
                 {
                     replicas.on_message(message, &mut self.logs, cx);
+                } else if let Message::Service(envelope) = message
+                    && let Some(LogRequest { log, change }) = envelope.body()
+                {
+                    self.append_as_leader(*log, change.clone(), cx);
                 } else {
                     replicas.on_controller_reply(*from, message, &mut self.logs, cx);
                 }
@@ -259,28 +307,63 @@ impl ServiceProcess for Broker {
 }
 
 impl Broker {
-    fn leads_requests(&self) -> bool {
+    fn leads(&self, number: usize) -> bool {
         let leads = |log: &RequestLog| {
             self.replicas.as_ref().is_none_or(|manager| manager.is_leader(log.log))
         };
-        self.requests.as_deref().is_some_and(leads)
+        self.requests.get(number).is_some_and(leads)
+    }
+
+    /// Logs a change if this broker leads the log. Otherwise its sender repeats it.
+    fn append_as_leader(&mut self, log: u16, change: StateChange, cx: &mut Cx) {
+        if self.logs.is_ready() && self.leads(log.into()) {
+            self.requests[usize::from(log)].append(change, None, &mut self.logs, cx);
+            self.on_appended(cx);
+        }
+    }
+
+    fn advance_requests(&mut self, cx: &mut Cx) {
+        for number in 0..self.requests.len() {
+            let is_leader = self.leads(number);
+            self.requests[number].advance(is_leader, &mut self.logs, &mut self.replies, cx);
+            for request in self.requests[number].outbox.drain(..) {
+                let at = self.logs.input_count() + usize::from(request.log);
+                if let Some(replicas) = &self.replicas
+                    && let Some(leadership) = replicas.leadership(at)
+                {
+                    replicas.send(leadership.leader.into(), request, cx);
+                }
+            }
+        }
+        // Another job may read any record again, so the entries of its topic stay.
+        if self.logs.is_snapshot_due() && self.read_topic().is_none() {
+            self.requests.iter_mut().for_each(|log| log.take_snapshot(&mut self.logs, cx));
+            self.logs.rewrite(cx);
+        }
+        for number in 0..self.requests.len() {
+            if self.leads(number) && self.requests[number].append_if_due(&mut self.logs, cx) {
+                self.on_appended(cx);
+            }
+        }
     }
 
     /// Applies the entries that are newly committed.
     fn on_logs_changed(&mut self, cx: &mut Cx) {
-        let is_leader = self.leads_requests();
-        let was_sealed = self.read_topic().is_some_and(ReadTopic::is_sealed);
-        if let Some(requests) = self.requests.as_mut().filter(|_| self.logs.is_ready())
-            && requests.advance(is_leader, &mut self.logs, &mut self.replies, cx)
-        {
-            self.on_appended(cx);
+        let was_sealed = self.read_topic().is_some_and(|topic| topic.is_sealed());
+        if self.logs.is_ready() && !self.requests.is_empty() {
+            self.advance_requests(cx);
         }
         self.wake_joined_fetches(was_sealed, cx);
         self.clean_up_if_due(cx);
     }
 
-    fn read_topic(&self) -> Option<&ReadTopic> {
-        self.requests.as_ref()?.state.read_topic()
+    fn read_topic(&self) -> Option<TopicReplicas<'_>> {
+        let topic_in = |log: u16| self.requests.get(usize::from(log))?.state.read_topic();
+        let coordinator = topic_in(COORDINATOR_LOG)?;
+        Some(TopicReplicas {
+            coordinator,
+            partitions: self.layout.read.clone().filter_map(topic_in).collect(),
+        })
     }
 
     /// Answers the waiting fetches of another job that now get records or the end of the topic.
@@ -319,11 +402,16 @@ impl Broker {
         }
     }
 
-    /// Handles a request for the request log. A broker that does not lead it closes the connection,
-    /// so that the client tries the next one (Kafka's `NOT_COORDINATOR`).
+    /// Handles a request for a request log. A broker that does not lead it closes the connection,
+    /// so that the client looks for the leader (Kafka's `NOT_LEADER_OR_FOLLOWER`).
     fn on_request(&mut self, request: Arc<Envelope>, conn: ConnId, cx: &mut Cx) {
-        let is_leader = self.leads_requests();
-        let Some(requests) = self.requests.as_mut().filter(|_| is_leader) else {
+        let log = usize::from(match request.body::<LogRequest>() {
+            Some(request) => request.log,
+            None if request.client.is_changelog => self.layout.log_of(request.client.task),
+            None => COORDINATOR_LOG,
+        });
+        let is_leader = self.leads(log);
+        let Some(requests) = self.requests.get_mut(log).filter(|_| is_leader) else {
             self.replies.forget(conn);
             return cx.close(conn);
         };
@@ -421,11 +509,12 @@ impl Broker {
                 self.rewind_fault =
                     Some(RewindFault { request, records, until, is_reported: false });
             }
-            ConsoleRequest::Seal if self.logs.is_ready() && self.leads_requests() => {
-                self.requests.iter_mut().for_each(|requests| requests.seal(&mut self.logs, cx));
-                self.on_appended(cx);
+            ConsoleRequest::Seal => {
+                for log in self.layout.read.clone().chain([COORDINATOR_LOG]) {
+                    self.append_as_leader(log, StateChange::Seal, cx);
+                }
             }
-            ConsoleRequest::Seal | ConsoleRequest::LoseChanges(_) => {}
+            ConsoleRequest::LoseChanges(_) => {}
             ConsoleRequest::Trim { keep } => {
                 for at in 0..self.logs.input_count() {
                     self.receive_input(at, cx);

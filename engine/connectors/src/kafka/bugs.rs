@@ -25,6 +25,12 @@ stormglass_api::planted_bugs! {
         "the broker loses pre-committed transactions when it compacts its log",
     FENCED_SINK_CONTINUES = "fenced-sink-continues" from "FLINK-8086":
         "a sink whose transaction has timed out ignores that it is fenced off",
+    RETRY_APPENDED_AGAIN = "retry-appended-again" from "KIP-98: sequence numbers are replicated":
+        "the new leader of a partition appends the records that a sink sends again",
+    ABORT_MARKER_SKIPPED = "abort-marker-skipped" from "KIP-664: hanging transactions":
+        "a partition confirms the marker of an aborted transaction, but does not write it",
+    COMMIT_COMPLETED_TWICE = "commit-completed-twice" from "KIP-98: a successor repeats the commit":
+        "a task's inbox appends the records that the coordinator of a transaction sends again",
     FETCH_AWAITED_FOREVER = "fetch-awaited-forever" from "KAFKA-8950":
         "a source still waits for the answer of a broker that it has lost, and never asks again",
 }

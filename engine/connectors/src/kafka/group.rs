@@ -46,7 +46,9 @@ pub struct ConsumerGroupSettings {
 }
 
 impl ConsumerGroupSettings {
-    pub(super) fn check(&self) -> Result<(), String> {
+    /// # Errors
+    /// If keys contradict each other.
+    pub fn check(&self) -> Result<(), String> {
         let heartbeat = self.heartbeat_interval;
         let timeouts = [
             ("session-timeout", self.session_timeout),

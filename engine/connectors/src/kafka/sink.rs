@@ -7,104 +7,40 @@
 //! * An aggregating sink writes the sums of a [micro-batch](stormglass_cluster::micro_batches) at
 //!   its end.
 //!
-//! A sink writes to the broker that leads the request log. Losing that broker fails the job.
+//! With several brokers, its producer follows the leaders. Losing a sole broker fails the job.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::codec::{Decode, Encode};
-use stormglass_api::ids::{CheckpointId, Generation, TaskId, Txid};
+use stormglass_api::ids::CheckpointId;
 use stormglass_api::topology::Delivery;
 use stormglass_api::value::Value;
 use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkWriter,
 };
-use stormglass_cluster::message::service::MessageBody;
 use stormglass_cluster::micro_batches::batch_sums::OpenSums;
 use stormglass_cluster::micro_batches::spouts::SpoutKind;
 use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::sink_output::SinkOutput;
 use stormglass_cluster::model::sums::BatchUpdate;
 use stormglass_cluster::observation::Observation;
-use stormglass_sim::node::NodeId;
-use stormglass_sim::time::Span;
 
 use super::bugs;
+pub use super::messages::{LostTransaction, SinkReply, SinkRequest, TransactionalId};
+use super::producer::SinkProducer;
 
 /// Number of buffered records at which a transaction's records are sent before its pre-commit.
 const BUFFER_RECORDS: usize = 2_000;
 /// Number of records for which the sink asks for one acknowledgement.
 const ACK_EVERY: u32 = 1_000;
 
-/// Name of a sink's transaction, unique over all runs of a job.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
-pub struct TransactionalId {
-    pub task: TaskId,
-    pub generation: Generation,
-    /// First checkpoint that can cover the transaction.
-    pub checkpoint: CheckpointId,
-}
-
-impl TransactionalId {
-    pub fn of(batch: &SinkBatch) -> Self {
-        let SinkBatch { generation, checkpoint, .. } = *batch;
-        TransactionalId { task: batch.data.to, generation, checkpoint }
-    }
-}
-
-#[derive(Clone, Debug, Encode)]
-pub enum SinkRequest {
-    /// Writes at least one batch. The broker acknowledges this number of records, unless it is 0.
-    Produce(Vec<SinkBatch>, u32),
-    /// Writes the last records of a transaction, which this checkpoint ends.
-    PreCommit(TransactionalId, CheckpointId, Vec<SinkBatch>),
-    /// Adds the sums of a micro-batch, which were computed from these records.
-    Aggregate(Arc<BatchUpdate>, Vec<SinkOutput>),
-    /// Asks for a reply when all earlier records are durable.
-    Flush(CheckpointId),
-    Commit(CheckpointId, Vec<TransactionalId>),
-    /// Commits these transactions, and aborts the others of the task's older generations.
-    Recover(Vec<TransactionalId>),
-}
-
-impl MessageBody for SinkRequest {
-    fn size(&self) -> u64 {
-        24 + match self {
-            SinkRequest::Produce(batches, _) | SinkRequest::PreCommit(.., batches) => {
-                batches.iter().map(SinkBatch::size).sum()
-            }
-            SinkRequest::Aggregate(update, _) => 24 * update.sums.len() as u64,
-            SinkRequest::Commit(_, ids) | SinkRequest::Recover(ids) => 14 * ids.len() as u64,
-            SinkRequest::Flush(_) => 0,
-        }
-    }
-}
-
-/// A pre-committed transaction that timed out before its commit.
-#[derive(Clone, Copy, Debug, Encode)]
-pub struct LostTransaction {
-    pub id: TransactionalId,
-    /// Checkpoint that ended the transaction.
-    pub checkpoint: CheckpointId,
-    pub records: u32,
-    /// Time since the transaction began.
-    pub age: Span,
-}
-
-#[derive(Debug, Encode)]
-pub struct SinkReply {
-    /// `None` if records were refused, because their transaction has timed out.
-    pub progress: Option<SinkProgress>,
-    pub lost: Vec<LostTransaction>,
-}
-
-impl MessageBody for SinkReply {}
-
 #[derive(Clone, Debug, Default)]
 pub(super) struct TopicWriter {
-    /// `None` until the sink is opened.
-    broker: Option<NodeId>,
+    /// Number of partitions of the topic, if it is set.
+    partitions: Option<u16>,
+    /// `None` with a sole broker, and until the sink is opened.
+    producer: Option<SinkProducer>,
     /// Transaction of the records since the last flush, if there are any.
     unflushed: Option<TransactionalId>,
     buffer: Vec<SinkBatch>,
@@ -116,32 +52,44 @@ pub(super) struct TopicWriter {
 }
 
 impl TopicWriter {
-    pub(super) fn new(delivery: Delivery) -> Self {
+    pub(super) fn new(delivery: Delivery, partitions: Option<u16>) -> Self {
         let sums = (delivery == Delivery::Aggregating).then(Default::default);
-        TopicWriter { sums, ..TopicWriter::default() }
+        TopicWriter { sums, partitions, ..TopicWriter::default() }
     }
 
-    /// Sends a request. A broker that does not lead closes the connection, and the task opens a new
-    /// writer, which tries another one.
     fn send(&mut self, request: SinkRequest, cx: &mut SinkContext) {
-        let broker = *self.broker.get_or_insert_with(|| match cx.nodes() {
-            [sole] => *sole,
-            brokers => brokers[cx.host().below(brokers.len() as u64) as usize],
-        });
-        cx.send_to(broker, request);
+        if cx.nodes().len() == 1 {
+            return cx.send(request);
+        }
+        let connect = || SinkProducer::connect(self.partitions, cx);
+        self.producer.get_or_insert_with(connect).send(&request, cx);
     }
 
     /// Ends a micro-batch, possibly again. An empty one is written too, because an earlier attempt
     /// may have written something.
     fn end_batch(&mut self, barrier: Barrier, cx: &mut SinkContext) -> Option<SinkRequest> {
         let (sums, records) = self.sums.as_mut()?;
-        let (txid, sums) = sums.end_batch(barrier.base);
+        let sums = sums.end_batch(barrier.base);
         let settings = cx.cluster().recovery.micro_batches().copied().unwrap_or_default();
         let is_renumbered = settings.spout == SpoutKind::Plain
             || cx.host().bug(stormglass_cluster::micro_batches::bugs::BATCH_RENUMBERED);
-        let batch = if is_renumbered { Txid(barrier.checkpoint.0) } else { txid };
+        let spout = if is_renumbered { SpoutKind::Plain } else { settings.spout };
+        let batch = spout.txid(barrier);
         let update = BatchUpdate { task: cx.id().task, batch, kind: settings.state, sums };
         Some(SinkRequest::Aggregate(Arc::new(update), core::mem::take(records)))
+    }
+}
+
+fn on_result(lost: &[LostTransaction], is_refused: bool, cx: &mut SinkContext) {
+    for &LostTransaction { id, checkpoint, records, age } in lost {
+        let TransactionalId { task, generation, .. } = id;
+        let lost = Observation::TransactionLost { task, generation, checkpoint, records, age };
+        cx.host().observe(lost);
+    }
+    if is_refused && cx.host().bug(bugs::FENCED_SINK_CONTINUES) {
+        cx.report(SinkProgress::Accepted(u32::MAX));
+    } else if is_refused {
+        cx.fail();
     }
 }
 
@@ -189,20 +137,16 @@ impl SinkWriter for TopicWriter {
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SinkContext) {
+        if let Some(producer) = &mut self.producer {
+            if let Some(result) = producer.on_event(event, cx) {
+                on_result(&result.lost, result.is_refused, cx);
+            }
+            return;
+        }
         let ClientEvent::Reply { message, .. } = event else { return cx.fail() };
         let reply: &SinkReply = message.body().expect("the broker sends nothing else");
-        for &LostTransaction { id, checkpoint, records, age } in &reply.lost {
-            let TransactionalId { task, generation, .. } = id;
-            let lost = Observation::TransactionLost { task, generation, checkpoint, records, age };
-            cx.host().observe(lost);
-        }
-        match reply.progress {
-            Some(progress) => cx.report(progress),
-            None if cx.host().bug(bugs::FENCED_SINK_CONTINUES) => {
-                cx.report(SinkProgress::Accepted(u32::MAX))
-            }
-            None => cx.fail(),
-        }
+        on_result(&reply.lost, reply.progress.is_none(), cx);
+        reply.progress.into_iter().for_each(|progress| cx.report(progress));
     }
 
     fn committer(&mut self) -> Option<&mut dyn SinkCommitter> {

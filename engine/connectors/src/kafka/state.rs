@@ -1,4 +1,4 @@
-//! The state that follows from the request log: committed offsets, the topics of sinks, and the
+//! The state that follows from a request log: committed offsets, the topics of sinks, and the
 //! topics of jobs with changelogs. All of them are in one instance of the model.
 //!
 //! Each broker applies the committed entries, and so has the same state. That state depends only on
@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use smol_str::{SmolStr, format_smolstr};
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_api::ids::{ComponentId, Generation, Partition, Root, ServiceId};
+use stormglass_api::ids::{ComponentId, Generation, Partition, Root, ServiceId, TaskId};
 use stormglass_api::planted::BugSwitches;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::cluster::deployments::deployment_of;
@@ -20,29 +20,34 @@ use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::topics::TaskTransaction;
 use stormglass_cluster::micro_batches::sum_tables::SumTables;
-use stormglass_cluster::model::sink_output::SinkOutput;
 use stormglass_cluster::model::sums::BatchUpdate;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::probes::Probe;
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::ConnId;
+use stormglass_sim::sorted::SortedMap;
 
 use super::bugs;
-use super::joined::TopicContents;
+use super::layout::{COORDINATOR_LOG, LogLayout};
+use super::messages::EntryResult;
 use super::model::broker::Topics;
 use super::model::membership::GroupMember;
 use super::model::record::TopicPartition;
 use super::model::settings::BrokerSettings;
-use super::sink::LostTransaction;
 
 pub(super) mod changelog_topics;
 pub(super) mod entry;
+mod forwards;
+mod markers;
 pub(super) mod read_topic;
 mod sink_topics;
 
 use changelog_topics::{ChangelogTopics, SavedTaskTopics};
-use entry::{Entry, Reporter, StateChange, UpsertedRow};
+use entry::{Entry, LogRequest, Reporter, StateChange, UpsertedRow};
+use forwards::{ForwardedRecord, Forwards};
+use markers::{Participants, WrittenMarkers};
 use read_topic::ReadTopic;
 use sink_topics::{SinkTopics, SinkTransaction};
 
@@ -52,7 +57,23 @@ pub(super) const INPUT_TOPIC: SmolStr = SmolStr::new_static("input");
 const CLEANUP_INTERVAL_MS: i64 = 1_000;
 
 #[derive(Clone, Debug)]
+pub(super) struct LogSettings {
+    pub(super) layout: Arc<LogLayout>,
+    /// Number in the [layout](super::layout).
+    pub(super) number: u16,
+    /// Number at the controller.
+    pub(super) partition: Partition,
+    pub(super) is_idempotent: bool,
+}
+
+/// Next sequence number of each producer id, with its task and generation.
+type Sequences = SortedMap<(TaskId, Generation, u64), u32>;
+
+#[derive(Clone, Debug)]
 pub(super) struct BrokerState {
+    pub(super) log: LogSettings,
+    sequences: Sequences,
+    pub(super) forwards: Forwards,
     pub(super) cluster: Arc<Cluster>,
     pub(super) topics: Topics,
     sinks: SinkTopics,
@@ -65,13 +86,19 @@ pub(super) struct BrokerState {
     now: i64,
     next_cleanup_at: i64,
     /// Commits by the offsets of their entries, until they are known to be reported.
-    unreported: VecDeque<(u64, CommittedTransaction)>,
+    unreported: VecDeque<(u64, CommittedWrite)>,
 }
 
 #[derive(Clone, Debug, Encode, Decode)]
-enum CommittedTransaction {
+enum CommittedWrite {
     OfSink(SinkTransaction),
     OfTask(Arc<TaskTransaction>),
+    Abort(SinkTransaction),
+    /// Records of a producer outside a transaction.
+    Batch {
+        entry: Arc<Entry>,
+        is_duplicate: bool,
+    },
 }
 
 /// The state after some entries, as it is written to disk and sent to a replica that is far behind.
@@ -84,14 +111,18 @@ pub(super) struct StateSnapshot {
     rows: Vec<UpsertedRow>,
     sums: Vec<BatchUpdate>,
     tasks: Vec<SavedTaskTopics>,
-    unreported: Vec<(u64, CommittedTransaction)>,
+    unreported: Vec<(u64, CommittedWrite)>,
+    /// `None` on a sole broker.
+    links: Option<LogLinks>,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct EntryResult {
-    /// Whether records were refused, because their transaction has timed out.
-    pub(super) is_refused: bool,
-    pub(super) lost: Vec<LostTransaction>,
+/// The part of a snapshot that concerns producers and other logs.
+#[derive(Clone, Debug, Default, Encode, Decode)]
+struct LogLinks {
+    sequences: Sequences,
+    participants: Participants,
+    markers: WrittenMarkers,
+    forwards: Forwards,
 }
 
 /// Returns the identity under which a spout commits. Its tasks are assigned their partitions, as in
@@ -105,19 +136,33 @@ fn input_partition(partition: Partition) -> TopicPartition {
 }
 
 impl BrokerState {
-    pub(super) fn new(cluster: &Arc<Cluster>, service: ServiceId, partitions: Option<u16>) -> Self {
+    pub(super) fn new(
+        cluster: &Arc<Cluster>,
+        service: ServiceId,
+        partitions: Option<u16>,
+        log: LogSettings,
+    ) -> Self {
+        let partitions = if log.number == COORDINATOR_LOG { partitions } else { Some(1) };
         let mut topics = Topics::new(BrokerSettings {
             producer_expiration: CLEANUP_INTERVAL_MS,
             transactional_id_expiration: CLEANUP_INTERVAL_MS,
             ..BrokerSettings::default()
         });
         let mut sinks = SinkTopics::new(cluster, service, partitions, &mut topics);
-        let read = cluster
+        let mut read = cluster
             .shared_topics
             .published
             .filter(|join| sinks.sinks().any(|sink| sink.id == join.sink));
+        if let Some(topic) = read.as_mut().filter(|_| log.layout.read.contains(&log.number)) {
+            // Each partition ends after its share of the limit.
+            let index = u64::from(log.number - log.layout.read.start);
+            topic.limit = topic.limit.map(|all| (all + index) / u64::from(topic.partitions));
+        }
         sinks.read = read.map(|topic| Box::new(ReadTopic::new(topic, &mut topics)));
         BrokerState {
+            log,
+            sequences: Sequences::new(),
+            forwards: Forwards::default(),
             sinks,
             cluster: Arc::clone(cluster),
             topics,
@@ -133,11 +178,6 @@ impl BrokerState {
     /// Returns the topic that another job reads, if there is one.
     pub(super) fn read_topic(&self) -> Option<&ReadTopic> {
         self.sinks.read.as_deref()
-    }
-
-    pub(super) fn sealed_topic(&self) -> Option<TopicContents> {
-        let sink = self.cluster.shared_topics.published?.sink;
-        self.read_topic()?.contents(|id| self.cluster.topology.component_of(id.task).id == sink)
     }
 
     pub(super) fn committed_offset(&self, spout: ComponentId, partition: Partition) -> Option<u64> {
@@ -173,7 +213,33 @@ impl BrokerState {
 
     /// Returns the time in milliseconds at which an entry must advance the clock.
     pub(super) fn next_expiry(&self) -> Option<i64> {
-        self.sinks.next_expiry()
+        self.sinks.next_expiry().filter(|_| self.log.number == COORDINATOR_LOG)
+    }
+
+    pub(super) const fn participants(&self) -> &Participants {
+        &self.sinks.participants
+    }
+
+    /// Whether other logs have confirmed all markers and records.
+    pub(super) fn is_settled(&self) -> bool {
+        self.participants().unwritten().next().is_none()
+            && self.forwards.unconfirmed().next().is_none()
+    }
+
+    /// Returns the answer to an applied request of another log, unless it was outdated.
+    pub(super) fn confirm(&self, entry: &Entry) -> Option<LogRequest> {
+        match &entry.change {
+            StateChange::WriteMarkers(at, all) if *at == self.sinks.markers.coordinator_offset => {
+                let written = all.iter().map(|&(id, _)| (id, self.sinks.readable_records(id)));
+                let change = StateChange::MarkersWritten(self.log.number, written.collect());
+                Some(LogRequest { log: COORDINATOR_LOG, change })
+            }
+            &StateChange::Forward(log, ..) => {
+                let end = *self.forwards.received.get(&log)?;
+                Some(LogRequest { log, change: StateChange::Forwarded(self.log.number, end) })
+            }
+            _ => None,
+        }
     }
 
     /// Applies the entry at an offset. `from` is the connection of its client, if that is known.
@@ -184,7 +250,7 @@ impl BrokerState {
         from: Option<ConnId>,
         reporter: &mut Reporter,
     ) -> EntryResult {
-        let Entry { task, generation, .. } = *entry;
+        let generation = entry.generation;
         if deployment_of(generation) > deployment_of(self.generation) {
             // These tables belong to tasks, so each deployment has its own.
             self.sums = SumTables::default();
@@ -192,10 +258,112 @@ impl BrokerState {
         self.generation = self.generation.max(generation);
         while self.unreported.pop_front_if(|(at, _)| *at < entry.reported).is_some() {}
         self.advance_clock(entry.at, reporter);
+        let result = match entry.change {
+            StateChange::Sequenced { producer, sequence, .. } => {
+                self.apply_once(offset, entry, producer, sequence, reporter)
+            }
+            _ => {
+                reporter.written(entry);
+                self.apply_change(offset, entry, from, reporter)
+            }
+        };
+        let now = self.now;
+        for published in self.sinks.take_readable(&mut self.topics, now) {
+            if reporter.is_on {
+                published.report_published(reporter.cx);
+            }
+            self.unreported.push_back((offset, CommittedWrite::OfSink(published)));
+        }
+        if let Some(read) = &mut self.sinks.read {
+            read.advance(&self.topics, matches!(entry.change, StateChange::Seal), now);
+        }
+        result
+    }
+
+    /// Applies a producer's request if it is the next one. A commit can be repeated.
+    fn apply_once(
+        &mut self,
+        offset: u64,
+        entry: &Entry,
+        producer: u64,
+        sequence: u32,
+        reporter: &mut Reporter,
+    ) -> EntryResult {
+        let producer = (entry.task, entry.generation, producer);
+        let next = self.sequences.get(&producer).copied().unwrap_or(0);
+        if next == 0 {
+            // The task's older generations are fenced from now on.
+            let is_alive = |task: TaskId, generation: Generation| {
+                task != entry.task || generation >= entry.generation
+            };
+            self.sequences.retain(|&(task, generation, _), _| is_alive(task, generation));
+            self.sinks.markers.ended.retain(|&(task, generation), _| is_alive(task, generation));
+        }
+        if sequence > next {
+            return EntryResult { is_refused: true, lost: Vec::new() };
+        }
+        let is_known = sequence < next && self.log.is_idempotent && !entry.change.is_commit();
+        let is_partition = self.log.number != COORDINATOR_LOG;
+        if is_known && !(is_partition && reporter.cx.bug(bugs::RETRY_APPENDED_AGAIN)) {
+            return EntryResult::default();
+        }
+        if let StateChange::Append(_) | StateChange::Upsert(..) | StateChange::Sums(..) =
+            entry.change.content()
+        {
+            let is_duplicate = sequence < next && !self.log.is_idempotent;
+            self.report_batch(offset, entry, is_duplicate, reporter);
+            let entry = Arc::new(entry.clone());
+            self.unreported.push_back((offset, CommittedWrite::Batch { entry, is_duplicate }));
+        }
+        let result = self.apply_change(offset, entry, None, reporter);
+        if !result.is_refused {
+            self.sequences.insert(producer, next.max(sequence + 1));
+        }
+        result
+    }
+
+    fn report_batch(
+        &self,
+        offset: u64,
+        entry: &Entry,
+        is_duplicate: bool,
+        reporter: &mut Reporter,
+    ) {
+        let (partition, generation) = (self.log.partition, entry.generation);
+        let StateChange::Sequenced { order, .. } = entry.change else {
+            unreachable!("a producer numbers its batches")
+        };
+        let batch =
+            InputEvent::BatchCommitted { partition, offset, generation, order, is_duplicate };
+        reporter.observe(Observation::Input(batch));
+        reporter.written(entry);
+    }
+
+    fn apply_change(
+        &mut self,
+        offset: u64,
+        entry: &Entry,
+        from: Option<ConnId>,
+        reporter: &mut Reporter,
+    ) -> EntryResult {
+        let Entry { task, generation, .. } = *entry;
         let (now, mut result) = (self.now, EntryResult::default());
         let BrokerState { topics, sinks, .. } = self;
-        match &entry.change {
+        match entry.change.content() {
             StateChange::Nothing | StateChange::Seal => {}
+            StateChange::Sequenced { .. } => unreachable!("a request has one sequence number"),
+            &StateChange::AddPartition(id, log, ref records) => {
+                match sinks.write(id, None, records, topics, now) {
+                    Some(_) => sinks.participants.add(id, log),
+                    None => result.is_refused = true,
+                }
+            }
+            StateChange::WriteMarkers(sent_at, markers) => {
+                sinks.write_markers(*sent_at, markers, topics, now, reporter.cx);
+            }
+            StateChange::MarkersWritten(log, written) => {
+                sinks.participants.on_written(*log, written)
+            }
             &StateChange::Offsets(component, ref positions) => {
                 for &(partition, offset) in positions {
                     if self.commit_offset(component, partition, offset) {
@@ -220,27 +388,12 @@ impl BrokerState {
             StateChange::Append(records) => {
                 sinks.append(task, generation, records, topics, now);
                 sinks.append_texts(&records.texts, topics, now);
-                reporter.appended(task, generation, &records.outputs);
             }
             StateChange::Upsert(rows, _, texts) => {
                 sinks.append_texts(texts, topics, now);
                 sinks.upsert(rows, topics, now);
-                for &UpsertedRow { sequence, key, output, .. } in rows {
-                    let SinkOutput { root, child, fingerprint: print } = output;
-                    let row = Observation::Upserted {
-                        task,
-                        generation,
-                        sequence,
-                        key,
-                        root,
-                        child,
-                        print,
-                    };
-                    reporter.observe(row);
-                }
             }
-            StateChange::Sums(update, records) => {
-                reporter.appended(task, generation, records);
+            StateChange::Sums(update, _) => {
                 let keys = self.sums.add(update);
                 if reporter.is_on {
                     self.sums.report(task, keys, reporter.cx);
@@ -252,28 +405,48 @@ impl BrokerState {
                     reporter.probe(Probe::CommitRecovered);
                 }
                 result.lost = sinks.commit(ids, topics, now);
-                sinks.abort_older(task, generation, ids, topics, now, reporter);
+                for aborted in sinks.abort_older(task, generation, ids, topics, now) {
+                    reporter.probe(Probe::TransactionsAborted);
+                    reporter.observe(aborted.abort());
+                    self.unreported.push_back((offset, CommittedWrite::Abort(aborted)));
+                }
             }
+            StateChange::Forward(log, first, records) => {
+                for (number, record) in (*first..).zip(records) {
+                    if !self.forwards.accept(*log, number)
+                        && !reporter.cx.bug(bugs::COMMIT_COMPLETED_TWICE)
+                    {
+                        continue;
+                    }
+                    match record {
+                        ForwardedRecord::ToInbox(data) => {
+                            self.changelogs.receive(data, topics, now)
+                        }
+                        ForwardedRecord::ToReader(text) => {
+                            sinks.append_texts(core::slice::from_ref(text), topics, now)
+                        }
+                    }
+                }
+            }
+            StateChange::Forwarded(log, end) => self.forwards.on_confirmed(*log, *end),
             StateChange::Task(transaction) => {
                 if self.changelogs.is_next(transaction, reporter.cx) {
                     let is_sink = !transaction.records.outputs.is_empty();
                     let output = is_sink.then(|| sinks.partition_of(task, generation, topics));
-                    self.changelogs.commit(transaction, from, output, topics, now);
-                    sinks.append_texts(&transaction.records.texts, topics, now);
-                    self.changelogs.report_committed(transaction, reporter);
-                    let commit = CommittedTransaction::OfTask(Arc::clone(transaction));
+                    let (mut batches, mut texts) =
+                        (&transaction.emitted[..], &transaction.records.texts[..]);
+                    if self.log.layout.has_task_logs {
+                        self.forwards.add(transaction, &self.log.layout);
+                        batches = &[];
+                        texts = &[];
+                    }
+                    self.changelogs.commit(transaction, from, batches, output, topics, now);
+                    sinks.append_texts(texts, topics, now);
+                    ChangelogTopics::report_committed(transaction, reporter);
+                    let commit = CommittedWrite::OfTask(Arc::clone(transaction));
                     self.unreported.push_back((offset, commit));
                 }
             }
-        }
-        for published in self.sinks.take_readable(&mut self.topics, now) {
-            if reporter.is_on {
-                published.report_published(reporter.cx);
-            }
-            self.unreported.push_back((offset, CommittedTransaction::OfSink(published)));
-        }
-        if let Some(read) = &mut self.sinks.read {
-            read.advance(&self.topics, matches!(entry.change, StateChange::Seal), now);
         }
         result
     }
@@ -281,8 +454,9 @@ impl BrokerState {
     /// Runs the model's periodic tasks.
     fn advance_clock(&mut self, to: i64, reporter: &mut Reporter) {
         self.now = self.now.max(to);
+        let is_expiry_due = self.next_expiry().is_some_and(|at| at <= self.now);
         let BrokerState { topics, now, .. } = self;
-        if self.sinks.next_expiry().is_some_and(|at| at <= *now) {
+        if is_expiry_due {
             self.sinks.expire(topics, *now, reporter);
         }
         if *now >= self.next_cleanup_at {
@@ -315,17 +489,28 @@ impl BrokerState {
             let next = Root::new(partition, offset);
             cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
         }
-        for (_, commit) in &self.unreported {
+        for (offset, commit) in &self.unreported {
             match commit {
-                CommittedTransaction::OfSink(published) => {
+                CommittedWrite::Abort(aborted) => cx.observe(aborted.abort()),
+                CommittedWrite::Batch { entry, is_duplicate } => {
+                    let reporter = &mut Reporter { cx, is_on: true };
+                    self.report_batch(*offset, entry, *is_duplicate, reporter);
+                }
+                CommittedWrite::OfSink(published) => {
                     published.report_staged(cx);
                     published.report_published(cx);
                 }
-                CommittedTransaction::OfTask(transaction) => {
-                    self.changelogs
-                        .report_committed(transaction, &mut Reporter { cx, is_on: true });
+                CommittedWrite::OfTask(transaction) => {
+                    ChangelogTopics::report_committed(
+                        transaction,
+                        &mut Reporter { cx, is_on: true },
+                    );
                 }
             }
+        }
+        if self.log.number != COORDINATOR_LOG {
+            // A list of rows must have all those of the service.
+            return;
         }
         self.sinks.report_all(self.now, cx);
         let rows = self.sinks.rows(&self.topics);
@@ -340,12 +525,8 @@ impl BrokerState {
         self.sinks.keeps_all_rows()
     }
 
-    /// See [`ServiceProcess::rows`](stormglass_cluster::connector::ServiceProcess::rows).
-    pub(super) fn final_rows(&self) -> Vec<Observation> {
-        let mut rows: Vec<_> =
-            self.sinks.rows(&self.topics).iter().map(UpsertedRow::kept).collect();
-        rows.push(Observation::RowsKept { rows: rows.len() as u64 });
-        rows
+    pub(super) fn rows(&self) -> impl Iterator<Item = Observation> {
+        self.sinks.rows(&self.topics).into_iter().map(|row| row.kept())
     }
 
     /// Takes a snapshot, and deletes the records that it leaves out.
@@ -362,6 +543,12 @@ impl BrokerState {
             transactions.retain(|transaction| !is_pre_committed(transaction));
         }
         StateSnapshot {
+            links: (self.log.layout.count > 1).then(|| LogLinks {
+                sequences: self.sequences.clone(),
+                participants: self.sinks.participants.clone(),
+                markers: self.sinks.markers.clone(),
+                forwards: self.forwards.clone(),
+            }),
             generation: self.generation,
             now: self.now,
             offsets: self.offsets(),
@@ -397,6 +584,9 @@ impl BrokerState {
         snapshot.sums.iter().for_each(|update| drop(self.sums.add(update)));
         self.changelogs.restore(&snapshot.tasks, &mut self.topics, self.now);
         self.unreported = snapshot.unreported.iter().cloned().collect();
+        let links = snapshot.links.clone().unwrap_or_default();
+        (self.sequences, self.forwards) = (links.sequences, links.forwards);
+        (self.sinks.participants, self.sinks.markers) = (links.participants, links.markers);
     }
 }
 

@@ -18,6 +18,8 @@ stormglass_api::planted_bugs! {
         "a database confirms the commit of a prepared transaction, and rolls it back",
     CONFLICT_IGNORED = "conflict-ignored" from "`ON CONFLICT DO NOTHING`, set by mistake":
         "a database leaves a row as it is when an idempotent sink writes another one with its key",
+    OWN_ROWS_CACHED = "own-rows-cached" from "a cache that only its own writes invalidate":
+        "a look-up in a shared database misses the writes of other jobs",
     STANDBY_ANSWERS = "standby-answers"
         from "PostgreSQL's `synchronous_commit = on` without `remote_apply`":
         "look-ups in a database are answered by a standby, which is one commit behind",

@@ -24,6 +24,12 @@ pub(super) struct SelectedRow(pub(super) RowSelect, pub(super) Option<SinkRecord
 
 impl MessageBody for SelectedRow {}
 
+/// The reply if another job has written the row last.
+#[derive(Debug, Encode)]
+pub(super) struct ForeignRow(pub(super) SelectedRow);
+
+impl MessageBody for ForeignRow {}
+
 #[derive(Clone, Debug)]
 pub(super) struct DatabaseLookup;
 
@@ -38,6 +44,11 @@ impl AsyncLookup for DatabaseLookup {
     }
 
     fn on_reply(&mut self, message: &Envelope, cx: &mut LookupContext) {
+        if let Some(ForeignRow(SelectedRow(select, row))) = message.body()
+            && cx.pending(select.id).is_some()
+        {
+            cx.complete(select.id, row.as_ref().map(|row| row.values.clone()));
+        }
         let Some(SelectedRow(RowSelect { id, table, key }, row)) = message.body() else { return };
         if cx.pending(*id).is_none() {
             return;

@@ -13,11 +13,16 @@ use super::sink_tables::{GlobalId, SinkStatement};
 pub(super) struct DatabaseWriter {
     /// Transaction of the rows written since the last flush or preparation, if there are any.
     open: Option<GlobalId>,
+    /// Upserts of that transaction. They are sent at its end, because they lock their rows.
+    upserts: Vec<SinkBatch>,
 }
 
 impl SinkWriter for DatabaseWriter {
     fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext) {
         self.open = Some((cx.id().task, batch.generation, batch.checkpoint));
+        if batch.delivery.is_transactional() && !batch.keys.is_empty() {
+            return self.upserts.push(batch.clone());
+        }
         cx.await_acceptance(batch.len() as u32);
         cx.send(SinkStatement::Write(batch.clone()));
     }
@@ -40,7 +45,12 @@ impl SinkCommitter for DatabaseWriter {
         cx: &mut SinkContext,
     ) -> Vec<Committable> {
         let Some(id) = self.open.take() else { return Vec::new() };
-        cx.send(SinkStatement::Prepare { id, checkpoint });
+        let batches = core::mem::take(&mut self.upserts);
+        if batches.is_empty() {
+            cx.send(SinkStatement::Prepare { id, checkpoint });
+        } else {
+            cx.send(SinkStatement::PrepareUpserts { id, checkpoint, batches });
+        }
         Vec::from([Committable::new(checkpoint, &id)])
     }
 

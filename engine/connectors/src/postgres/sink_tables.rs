@@ -3,8 +3,9 @@
 //! A transactional sink inserts the rows of each checkpoint in one transaction. The checkpoint
 //! prepares it (`PREPARE TRANSACTION`), after which it survives a crash but is still invisible. It
 //! is committed when the checkpoint completes (`COMMIT PREPARED`), and never times out. A restarted
-//! sink rolls back the transactions of older generations, like Flink's JDBC sink with XA. It only
-//! inserts, because replaced rows would stay locked until the commit.
+//! sink rolls back the transactions of older generations, like Flink's JDBC sink with XA. If it
+//! upserts, the commit applies its rows, so that it never waits for its own prepared transactions.
+//! The upserts of other jobs do wait for these rows.
 //!
 //! An idempotent sink upserts rows by key (`ON CONFLICT DO UPDATE`) or deletes them, and a plain
 //! sink inserts. Each batch is one transaction, which is visible once it is durable.
@@ -14,6 +15,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
+use smol_str::SmolStr;
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
 use stormglass_api::planted::BugSwitches;
@@ -24,9 +26,11 @@ use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::{OutputId, SinkRecord};
 use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
 use stormglass_cluster::message::service::MessageBody;
+use stormglass_cluster::services::locks::row_lock;
 use stormglass_sim::sorted::{SortedMap, ascending};
 
 use crate::postgres::bugs;
+use crate::postgres::checker::{SharedTableReport, TableStep};
 use crate::postgres::model::rows::DatabaseTransaction;
 use crate::postgres::model::table::{ColumnSchema, TableId, TableSchema};
 use crate::postgres::model::transactions::Database;
@@ -57,21 +61,40 @@ pub(crate) enum SinkStatement {
         task: TaskId,
         generation: Generation,
     },
+    /// Prepares a transaction that upserts and deletes these rows.
+    PrepareUpserts {
+        id: GlobalId,
+        checkpoint: CheckpointId,
+        batches: Vec<SinkBatch>,
+    },
+}
+
+impl SinkStatement {
+    pub(crate) fn batches(&self) -> &[SinkBatch] {
+        match self {
+            SinkStatement::Write(batch) => core::slice::from_ref(batch),
+            SinkStatement::PrepareUpserts { batches, .. } => batches,
+            _ => &[],
+        }
+    }
 }
 
 impl MessageBody for SinkStatement {
     fn size(&self) -> u64 {
-        24 + if let SinkStatement::Write(batch) = self { batch.size() } else { 0 }
+        24 + self.batches().iter().map(SinkBatch::size).sum::<u64>()
     }
 }
 
 /// A database with one table for each sink.
 #[derive(Clone, Debug)]
 pub(crate) struct SinkDatabase {
-    deployments: Deployments,
+    service: SmolStr,
+    pub(super) deployments: Deployments,
     database: Database,
     /// Open transactions, and whether each is prepared.
     open: SortedMap<GlobalId, (DatabaseTransaction, bool)>,
+    /// The upserts of prepared transactions.
+    upserts: SortedMap<GlobalId, Vec<SinkBatch>>,
     statements: u64,
     /// Planted bug only: rows that a lagging standby has not applied yet.
     standby_lag: Vec<SinkRecord>,
@@ -86,7 +109,7 @@ fn prepared_name((task, generation, checkpoint): GlobalId) -> String {
 }
 
 fn to_columns(SinkRecord { id, values }: &SinkRecord) -> Vec<Value> {
-    let key = if id.delivery.is_keyed() { Value::Int(id.key as i64) } else { Value::Null };
+    let key = if id.has_key() { Value::Int(id.key as i64) } else { Value::Null };
     let output = [
         id.task.0.into(),
         id.generation.0.into(),
@@ -121,7 +144,7 @@ fn from_columns(columns: &[Value]) -> SinkRecord {
 }
 
 impl SinkDatabase {
-    pub(crate) fn new(deployments: Deployments) -> Self {
+    pub(crate) fn new(service: SmolStr, deployments: Deployments) -> Self {
         let mut database = Database::default();
         let created = database.change_schema(None, |schema| {
             for sink in deployments.sinks() {
@@ -137,9 +160,11 @@ impl SinkDatabase {
         });
         assert_eq!(created, Ok(()));
         SinkDatabase {
+            service,
             deployments,
             database,
             open: SortedMap::new(),
+            upserts: SortedMap::new(),
             statements: 0,
             standby_lag: Vec::new(),
         }
@@ -160,6 +185,39 @@ impl SinkDatabase {
         self.database.find(table_of(sink), 0, &[Value::Int(key as i64)]).map(from_columns)
     }
 
+    pub(super) fn table_name(&self, batch: &SinkBatch) -> SmolStr {
+        self.deployments.component_of(batch.data.to, batch.generation).name.clone()
+    }
+
+    fn report(&self, step: TableStep, cx: &mut SystemContext) {
+        cx.report(&SharedTableReport { service: self.service.clone(), step });
+    }
+
+    fn report_prepared(&self, id: GlobalId, cx: &mut SystemContext) {
+        if cx.is_new_to_other_jobs() {
+            for batch in self.upserts.get(&id).into_iter().flatten() {
+                self.report(TableStep::Prepared(self.table_name(batch), batch.clone()), cx);
+            }
+        }
+    }
+
+    /// Shows committed upserts to the other jobs.
+    fn share(&self, batch: &SinkBatch, cx: &mut SystemContext) {
+        let table = self.table_name(batch);
+        if !batch.keys.is_empty() && cx.share_rows(&table, batch) {
+            self.report(TableStep::Committed(table, batch.clone()), cx);
+        }
+    }
+
+    fn row_locks<'a>(&self, batches: impl Iterator<Item = &'a SinkBatch>) -> Vec<u64> {
+        let mut locks = Vec::new();
+        for batch in batches {
+            let table = self.table_name(batch);
+            locks.extend(batch.keys.iter().map(|key| row_lock(&table, *key)));
+        }
+        locks
+    }
+
     fn sink_of(&self, row: &SinkRecord) -> ComponentId {
         self.deployments.lasting_id(self.deployments.component_of(row.id.task, row.id.generation))
     }
@@ -167,14 +225,13 @@ impl SinkDatabase {
     fn write(&mut self, transaction: DatabaseTransaction, rows: &[SinkRecord], batch: &SinkBatch) {
         for row in rows {
             let (table, columns) = (table_of(self.sink_of(row)), to_columns(row));
-            let written =
-                self.database.execute(transaction, |statement| match row.id.delivery.is_keyed() {
-                    true if batch.is_deletion(&row.values) => statement
-                        .find(table, 0, &columns)?
-                        .map_or(Ok(()), |found| statement.delete(table, found)),
-                    true => statement.upsert(table, columns).map(drop),
-                    false => statement.insert(table, columns).map(drop),
-                });
+            let written = self.database.execute(transaction, |statement| match row.id.has_key() {
+                true if batch.is_deletion(&row.values) => statement
+                    .find(table, 0, &columns)?
+                    .map_or(Ok(()), |found| statement.delete(table, found)),
+                true => statement.upsert(table, columns).map(drop),
+                false => statement.insert(table, columns).map(drop),
+            });
             assert!(written.is_ok(), "{written:?}: no other transaction writes these rows");
         }
     }
@@ -186,6 +243,7 @@ impl SinkDatabase {
         batch: &SinkBatch,
         cx: &mut SystemContext,
     ) {
+        self.share(batch, cx);
         cx.publish(&rows);
         if cx.bug(bugs::STANDBY_ANSWERS) {
             core::mem::swap(&mut rows, &mut self.standby_lag);
@@ -201,17 +259,25 @@ impl SinkDatabase {
         assert_eq!(self.database.commit(transaction), Ok(()));
     }
 
-    fn written_rows(&self, transaction: DatabaseTransaction) -> Vec<SinkRecord> {
-        self.database.written_rows(transaction).map(|(_, row)| from_columns(row)).collect()
+    fn written_rows(&self, id: GlobalId, transaction: DatabaseTransaction) -> Vec<SinkRecord> {
+        let inserted = self.database.written_rows(transaction).map(|(_, row)| from_columns(row));
+        let upserted = self.upserts.get(&id).into_iter().flatten().flat_map(SinkBatch::records);
+        inserted.chain(upserted).collect()
     }
 
     /// Commits a prepared transaction, unless an earlier request has done that.
     fn commit(&mut self, id: GlobalId, cx: &mut SystemContext) {
         let Some((transaction, _)) = self.open.remove(&id) else { return };
-        cx.publish(&self.written_rows(transaction));
+        cx.publish(&self.written_rows(id, transaction));
         let bug = Some(bugs::COMMIT_PREPARED_DISCARDS).filter(|bug| cx.bug(*bug));
         self.database.bugs = BugSwitches::new(bug);
         assert_eq!(self.database.commit_prepared(&prepared_name(id)), Ok(()));
+        for batch in self.upserts.remove(&id).unwrap_or_default() {
+            self.share(&batch, cx);
+            let transaction = self.database.begin();
+            self.write(transaction, &Vec::from_iter(batch.records()), &batch);
+            assert_eq!(self.database.commit(transaction), Ok(()));
+        }
     }
 
     fn roll_back(&mut self, id: GlobalId, cx: &mut SystemContext) {
@@ -219,7 +285,10 @@ impl SinkDatabase {
         if !is_prepared {
             return self.database.roll_back(transaction);
         }
-        cx.abort(&self.written_rows(transaction));
+        cx.abort(&self.written_rows(id, transaction));
+        for batch in self.upserts.remove(&id).unwrap_or_default() {
+            self.report(TableStep::RolledBack(batch), cx);
+        }
         assert_eq!(self.database.rollback_prepared(&prepared_name(id)), Ok(()));
     }
 }
@@ -254,8 +323,14 @@ impl ExternalSystem for SinkDatabase {
                 let (transaction, _) = *self.open.get(&id)?;
                 assert_eq!(self.database.prepare(transaction, &prepared_name(id)), Ok(()));
                 self.open.insert(id, (transaction, true));
-                cx.stage(&self.written_rows(transaction));
+                cx.stage(&self.written_rows(id, transaction));
                 SinkProgress::Flushed(checkpoint)
+            }
+            SinkStatement::PrepareUpserts { id, checkpoint, batches } => {
+                self.open.insert(id, (self.database.begin(), false));
+                self.upserts.insert(id, batches);
+                self.report_prepared(id, cx);
+                return self.apply(SinkStatement::Prepare { id, checkpoint }, cx);
             }
             SinkStatement::Commit { ids, checkpoint } => {
                 ids.into_iter().for_each(|id| self.commit(id, cx));
@@ -274,12 +349,24 @@ impl ExternalSystem for SinkDatabase {
         })
     }
 
+    fn needed_locks(&self, request: &SinkStatement) -> Vec<u64> {
+        self.row_locks(request.batches().iter())
+    }
+
+    fn held_locks(&self, pending: &[&SinkStatement]) -> Vec<u64> {
+        let pending = pending.iter().flat_map(|statement| statement.batches());
+        let preparing = pending.filter(|batch| batch.delivery.is_transactional());
+        self.row_locks(self.upserts.values().flatten().chain(preparing))
+    }
+
     fn on_restart(&mut self, cx: &mut SystemContext) {
         for (id, (_, is_prepared)) in self.open.clone() {
             if !is_prepared || cx.bug(bugs::PREPARED_FORGOTTEN) {
                 self.roll_back(id, cx);
             } else if cx.bug(bugs::PREPARED_COMMITTED_AT_START) {
                 self.commit(id, cx);
+            } else {
+                self.report_prepared(id, cx);
             }
         }
     }

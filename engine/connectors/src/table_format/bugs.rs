@@ -6,4 +6,8 @@ stormglass_api::planted_bugs! {
          the table",
     LOST_RACE_IGNORED = "lost-race-ignored" from "Iceberg's `CommitFailedException`, swallowed":
         "a table sink does not repeat a commit that another one came before",
+    FILES_MERGED_BACKWARDS = "files-merged-backwards" from "data files without sequence numbers":
+        "a table with a key merges the files of a commit from the newest to the oldest",
+    DELETES_NOT_MERGED = "deletes-not-merged" from "a reader without Iceberg's equality deletes":
+        "a table with a key keeps a row that its sink has deleted",
 }

@@ -5,17 +5,29 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, TaskId};
-use stormglass_cluster::cluster::deployments::Deployments;
+use stormglass_cluster::cluster::deployments::{Deployments, deployment_of};
 use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::SinkRecord;
 use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::service::MessageBody;
+use stormglass_cluster::services::locks::row_lock;
 use stormglass_sim::sorted::SortedMap;
 
+use super::bugs;
 use super::checker::SnapshotAdded;
 
 /// Name of a data file: its writer, and its number among that writer's files.
 pub(super) type DataFile = (TaskId, Generation, u32);
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) struct FileRow {
+    pub(super) record: SinkRecord,
+    pub(super) is_deletion: bool,
+}
+
+fn records(rows: &[FileRow]) -> Vec<SinkRecord> {
+    rows.iter().map(|row| row.record.clone()).collect()
+}
 
 /// A commit of files to a table.
 #[derive(Clone, Debug, Encode, Decode)]
@@ -33,7 +45,7 @@ pub(super) struct TableSnapshot {
 pub(super) enum CatalogRequest {
     WriteFile {
         name: DataFile,
-        rows: Vec<SinkRecord>,
+        rows: Vec<FileRow>,
     },
     /// Asks for a reply when the earlier files are durable.
     Flush(CheckpointId),
@@ -49,18 +61,26 @@ pub(super) enum CatalogRequest {
         base: u32,
         snapshot: TableSnapshot,
     },
-    /// Deletes the files of the writer's older generations that no snapshot has.
+    /// Fences the writer's older generations, and deletes their files that no snapshot has.
     RemoveOrphans {
         table: ComponentId,
         writer: TaskId,
         generation: Generation,
+    },
+    /// Applies rows by key at once. A fenced writer gets no reply.
+    Merge {
+        table: ComponentId,
+        writer: (TaskId, Generation),
+        rows: Vec<FileRow>,
     },
 }
 
 impl MessageBody for CatalogRequest {
     fn size(&self) -> u64 {
         match self {
-            CatalogRequest::WriteFile { rows, .. } => rows.iter().map(SinkRecord::size).sum(),
+            CatalogRequest::WriteFile { rows, .. } | CatalogRequest::Merge { rows, .. } => {
+                rows.iter().map(|row| row.record.size()).sum()
+            }
             _ => 24,
         }
     }
@@ -82,7 +102,11 @@ impl MessageBody for CatalogReply {}
 pub(super) struct TableCatalog {
     deployments: Deployments,
     commits_by_job_id: bool,
-    files: BTreeMap<DataFile, Vec<SinkRecord>>,
+    files: BTreeMap<DataFile, Vec<FileRow>>,
+    /// The visible rows that have a key, by table and key.
+    merged: BTreeMap<(ComponentId, u64), SinkRecord>,
+    /// The newest generation of each writer.
+    writers: SortedMap<TaskId, Generation>,
     /// Snapshots of each table, oldest first.
     tables: SortedMap<ComponentId, Vec<TableSnapshot>>,
 }
@@ -100,8 +124,8 @@ fn last_commit(
 
 impl TableCatalog {
     pub(super) fn new(deployments: Deployments, commits_by_job_id: bool) -> Self {
-        let (files, tables) = Default::default();
-        TableCatalog { deployments, commits_by_job_id, files, tables }
+        let (files, merged, writers, tables) = Default::default();
+        TableCatalog { deployments, commits_by_job_id, files, merged, writers, tables }
     }
 
     fn snapshots(&self, table: ComponentId) -> &[TableSnapshot] {
@@ -115,8 +139,34 @@ impl TableCatalog {
         CatalogReply::Metadata { snapshots: snapshots.len() as u32, last_checkpoint }
     }
 
-    fn rows_of(&self, snapshot: &TableSnapshot) -> Vec<SinkRecord> {
-        snapshot.files.iter().filter_map(|name| self.files.get(name)).flatten().cloned().collect()
+    fn rows_of<'a>(&self, files: impl Iterator<Item = &'a DataFile>) -> Vec<FileRow> {
+        files.filter_map(|name| self.files.get(name)).flatten().cloned().collect()
+    }
+
+    fn is_fenced(&self, (task, generation): (TaskId, Generation)) -> bool {
+        let is_later_job = |other: &Generation| deployment_of(*other) > deployment_of(generation);
+        self.writers.get(&task) > Some(&generation) || self.writers.values().any(is_later_job)
+    }
+
+    fn add_snapshot(&mut self, table: ComponentId, new: TableSnapshot, cx: &mut SystemContext) {
+        let mut rows = self.rows_of(new.files.iter());
+        cx.publish(&records(&rows));
+        if rows.iter().any(|row| row.record.id.has_key()) && cx.bug(bugs::FILES_MERGED_BACKWARDS) {
+            rows = self.rows_of(new.files.iter().rev());
+        }
+        self.merge(table, rows, cx);
+        self.tables.entry(table).or_default().push(new);
+    }
+
+    fn merge(&mut self, table: ComponentId, rows: Vec<FileRow>, cx: &mut SystemContext) {
+        for row in rows.into_iter().filter(|row| row.record.id.has_key()) {
+            let key = (table, row.record.id.key);
+            if !row.is_deletion {
+                self.merged.insert(key, row.record);
+            } else if !cx.bug(bugs::DELETES_NOT_MERGED) {
+                self.merged.remove(&key);
+            }
+        }
     }
 }
 
@@ -127,7 +177,7 @@ impl ExternalSystem for TableCatalog {
     fn apply(&mut self, request: CatalogRequest, cx: &mut SystemContext) -> Option<CatalogReply> {
         Some(match request {
             CatalogRequest::WriteFile { name, rows } => {
-                cx.stage(&rows);
+                cx.stage(&records(&rows));
                 let progress = SinkProgress::Accepted(rows.len() as u32);
                 assert!(self.files.insert(name, rows).is_none(), "a data file is written once");
                 CatalogReply::Progress(progress)
@@ -144,12 +194,20 @@ impl ExternalSystem for TableCatalog {
                         generation,
                         checkpoint,
                     });
-                    cx.publish(&self.rows_of(&snapshot));
-                    self.tables.entry(table).or_default().push(snapshot);
+                    self.add_snapshot(table, snapshot, cx);
                 }
                 self.metadata(table, writer, job_id)
             }
+            CatalogRequest::Merge { writer, .. } if self.is_fenced(writer) => return None,
+            CatalogRequest::Merge { table, rows, .. } => {
+                let progress = SinkProgress::Accepted(rows.len() as u32);
+                cx.publish(&records(&rows));
+                self.merge(table, rows, cx);
+                CatalogReply::Progress(progress)
+            }
             CatalogRequest::RemoveOrphans { table, writer, generation } => {
+                let newest = self.writers.entry(writer).or_insert(generation);
+                *newest = generation.max(*newest);
                 let listed = self.snapshots(table).iter().flat_map(|snapshot| &snapshot.files);
                 let committed: BTreeSet<DataFile> = listed.copied().collect();
                 self.files.retain(|name, rows| {
@@ -157,7 +215,7 @@ impl ExternalSystem for TableCatalog {
                     let is_orphan = !committed.contains(name)
                         && self.deployments.succeeds((writer, generation), (owner, written_in));
                     if is_orphan {
-                        cx.abort(rows);
+                        cx.abort(&records(rows));
                     }
                     !is_orphan
                 });
@@ -166,13 +224,32 @@ impl ExternalSystem for TableCatalog {
         })
     }
 
+    /// A commit locks the table's entry in the catalog, as with a Hive metastore.
+    fn needed_locks(&self, request: &CatalogRequest) -> Vec<u64> {
+        let (task, generation) = match request {
+            CatalogRequest::Commit { snapshot, .. } => (snapshot.writer, snapshot.files[0].1),
+            CatalogRequest::Merge { writer, .. } => *writer,
+            _ => return Vec::new(),
+        };
+        Vec::from([row_lock(&self.deployments.component_of(task, generation).name, 0)])
+    }
+
+    fn held_locks(&self, pending: &[&CatalogRequest]) -> Vec<u64> {
+        let commits =
+            pending.iter().filter(|request| matches!(request, CatalogRequest::Commit { .. }));
+        commits.flat_map(|commit| self.needed_locks(commit)).collect()
+    }
+
     fn read(&self, request: &CatalogRequest) -> Option<CatalogReply> {
         let &CatalogRequest::Load { table, writer, job_id } = request else { return None };
         Some(self.metadata(table, writer, job_id))
     }
 
     fn rows(&self) -> Option<Vec<SinkRecord>> {
-        Some(self.tables.values().flatten().flat_map(|snapshot| self.rows_of(snapshot)).collect())
+        let files = self.tables.values().flatten().flat_map(|snapshot| &snapshot.files);
+        let written = self.rows_of(files).into_iter().map(|row| row.record);
+        let appended = written.filter(|record| !record.id.has_key());
+        Some(appended.chain(self.merged.values().cloned()).collect())
     }
 }
 

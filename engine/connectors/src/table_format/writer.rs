@@ -4,14 +4,13 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
 use stormglass_cluster::connector::client::ClientEvent;
-use stormglass_cluster::connector::output::SinkRecord;
 use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkWriter,
 };
 
 use super::bugs;
 use crate::table_format::snapshot_catalog::{
-    CatalogReply, CatalogRequest, DataFile, TableSnapshot,
+    CatalogReply, CatalogRequest, DataFile, FileRow, TableSnapshot,
 };
 
 /// A commit in progress, which has one request to the catalog in flight.
@@ -28,12 +27,14 @@ struct CommitAttempt {
 pub(super) struct TableWriter {
     file_rows: usize,
     /// Rows of the current data file.
-    rows: Vec<SinkRecord>,
+    rows: Vec<FileRow>,
     /// Data files written since the last checkpoint.
     written: Vec<DataFile>,
     /// Number of data files written.
     files: u32,
     attempt: Option<CommitAttempt>,
+    /// Whether rows were merged since the last flush.
+    has_merged: bool,
 }
 
 /// Returns the table of the task's sink, and the id of its job.
@@ -108,22 +109,41 @@ impl TableWriter {
             }
             (None, up_to) if !others.is_empty() => self.begin(&others, up_to, cx),
             (None, Some(checkpoint)) => cx.report(SinkProgress::Committed(checkpoint)),
-            (None, None) => {
-                let (writer, generation) = (cx.id().task, cx.id().generation);
-                cx.send(CatalogRequest::RemoveOrphans { table, writer, generation });
-            }
+            (None, None) => self.open(cx),
         }
     }
 }
 
 impl SinkWriter for TableWriter {
+    fn open(&mut self, cx: &mut SinkContext) {
+        let ((table, _), writer, generation) =
+            (table_and_job(cx), cx.id().task, cx.id().generation);
+        cx.send(CatalogRequest::RemoveOrphans { table, writer, generation });
+    }
+
     fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext) {
-        for row in batch.records() {
+        let rows = batch
+            .records()
+            .map(|record| FileRow { is_deletion: batch.is_deletion(&record.values), record });
+        if !batch.delivery.is_transactional() {
+            let ((table, _), writer) = (table_and_job(cx), (cx.id().task, batch.generation));
+            self.has_merged = true;
+            cx.await_acceptance(batch.len() as u32);
+            return cx.send(CatalogRequest::Merge { table, writer, rows: rows.collect() });
+        }
+        for row in rows {
             self.rows.push(row);
             if self.rows.len() == self.file_rows {
                 self.write_file(cx);
             }
         }
+    }
+
+    fn flush(&mut self, checkpoint: CheckpointId, cx: &mut SinkContext) -> bool {
+        if self.has_merged {
+            cx.send(CatalogRequest::Flush(checkpoint));
+        }
+        core::mem::take(&mut self.has_merged)
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SinkContext) {

@@ -197,6 +197,10 @@ impl CheckpointRegistry {
         !self.pending.is_empty()
     }
 
+    pub(super) fn oldest_pending(&self) -> Option<Barrier> {
+        self.pending.first().map(|pending| pending.barrier)
+    }
+
     pub(crate) fn pending_count(&self) -> usize {
         self.pending.len()
     }

@@ -7,6 +7,7 @@ use stormglass_api::planted::RareEvent;
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::message::{Message, not_to};
+use stormglass_cluster::micro_batches::bugs::FAILED_BATCH_PASSED;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use stormglass_cluster::model::command::{ClientRequestId, Command, Request};
@@ -46,6 +47,9 @@ pub(crate) struct CheckpointCoordinator {
     replaced_at: Instant,
     /// Source tasks that have read all their input, if checkpoints are off.
     finished_sources: SortedSet<TaskId>,
+    /// Micro-batch whose commit was ordered, until it completes. One that has failed stays here,
+    /// and so blocks its successors.
+    committing: Option<CheckpointId>,
 }
 
 impl CoordinatorRecovery for CheckpointCoordinator {
@@ -64,6 +68,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         }
         self.finished_sinks = SortedSet::new();
         self.replaced_at = env.cx.now();
+        self.committing = None;
         self.finished_sources = SortedSet::new();
     }
 
@@ -313,11 +318,25 @@ impl CheckpointCoordinator {
         env.cx.observe(Observation::CheckpointTriggered { checkpoint, kind, generation });
         let trigger = Message::Trigger { barrier, generation, to: Addressee::AllTasks };
         env.send_to_tasks(|component| component.is_spout(), &trigger);
+        self.commit_next_batch(env);
         clean_up_early(env);
         let tenths = if env.cx.rare(RareEvent::CheckpointHurried) { 1 } else { 10 };
         let timeout: Span = env.cluster().checkpoint.timeout.scale(tenths, 10);
         env.set_timer(timeout, TIMEOUT_TIMER | u64::from(checkpoint.0));
         self.schedule(env);
+    }
+
+    /// Orders the sinks to write the oldest micro-batch, if its predecessor is complete (Trident's
+    /// `MasterBatchCoordinator`).
+    fn commit_next_batch(&mut self, env: &mut Env) {
+        if !env.cluster().has_commit_phase() || self.committing.is_some() {
+            return;
+        }
+        let Some(mut barrier) = self.checkpoints.oldest_pending() else { return };
+        self.committing = Some(barrier.checkpoint);
+        barrier.base = env.metadata().latest().map(|latest| latest.checkpoint);
+        let (generation, to) = (env.generation(), Addressee::AllTasks);
+        env.send_to_tasks(Component::is_sink, &Message::CommitBatch { barrier, generation, to });
     }
 
     /// Handles a task's report that its snapshot is durable.
@@ -382,6 +401,8 @@ impl CheckpointCoordinator {
         if completed.kind.notifies_tasks() || env.cx.bug(SAVEPOINT_NOT_RESTORED) {
             notify_complete(completed, env);
         }
+        self.committing.take_if(|batch| *batch == completed.checkpoint);
+        self.commit_next_batch(env);
         for aborted in subsumed {
             env.cx.probe(Probe::CheckpointSubsumed);
             notify_aborted(aborted, env);
@@ -462,7 +483,9 @@ impl CheckpointCoordinator {
         reason: AbortReason,
         env: &mut Env,
     ) -> (bool, CoordinatorAction) {
-        let tolerated = env.cluster().checkpoint.tolerated_failures;
+        let has_commit_phase = env.cluster().has_commit_phase();
+        let tolerated =
+            if has_commit_phase { Some(0) } else { env.cluster().checkpoint.tolerated_failures };
         let Some(kind) = self.checkpoints.pending_kind(checkpoint) else {
             return (false, CoordinatorAction::Nothing);
         };
@@ -472,6 +495,12 @@ impl CheckpointCoordinator {
         let Some(mut aborted) = aborted else { return (false, CoordinatorAction::Nothing) };
         if kind.stops_job() && env.cx.bug(bugs::STOP_FAILURE_IGNORED) {
             aborted.fails_job = false;
+        }
+        if has_commit_phase && env.cx.bug(FAILED_BATCH_PASSED) {
+            (aborted.fails_job, self.committing) = (false, None);
+            self.commit_next_batch(env);
+        } else if has_commit_phase {
+            self.committing = Some(checkpoint);
         }
         let action = notify_aborted(aborted, env);
         if action == CoordinatorAction::Nothing {

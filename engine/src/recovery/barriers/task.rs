@@ -6,6 +6,7 @@
 //! only when all of its in-flight data has arrived. A batch cannot be interrupted, like a record in
 //! Flink.
 
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -43,6 +44,8 @@ pub(crate) struct TaskCheckpointer {
     restored_from: Option<Arc<CompletedCheckpoint>>,
     /// Barrier that ends the micro-batch that a source is reading.
     batch_barrier: Option<Barrier>,
+    /// Barriers of the micro-batches that the source reads next, oldest first.
+    queued_batches: VecDeque<Barrier>,
 }
 
 /// A task's snapshot for a checkpoint, before it is uploaded.
@@ -143,6 +146,7 @@ impl TaskRecovery for TaskCheckpointer {
     fn handles(&self, message: &Message, runtime: &TaskRuntime) -> bool {
         match message {
             Message::Trigger { .. } => matches!(runtime.role, Role::Source(_)),
+            Message::CommitBatch { .. } => matches!(runtime.role, Role::Sink(_)),
             Message::AbortCheckpoint { .. } => true,
             Message::Complete { .. } => match &runtime.role {
                 Role::Source(source) => source.awaits_checkpoints,
@@ -162,6 +166,11 @@ impl TaskRecovery for TaskCheckpointer {
     ) -> TaskResult<Woken> {
         match message {
             Message::Trigger { barrier, .. } => self.on_trigger(barrier, runtime, env),
+            Message::CommitBatch { barrier, .. } => {
+                if let Role::Sink(sink) = &mut runtime.role {
+                    sink.connector().on_commit_batch(barrier, env);
+                }
+            }
             Message::AbortCheckpoint { checkpoint, .. } => {
                 self.abort(checkpoint, runtime, env);
                 runtime.notify_host(HostedInput::Aborted(checkpoint), env)?;
@@ -230,6 +239,7 @@ impl TaskRecovery for TaskCheckpointer {
         if let Some(barrier) = self.batch_barrier.take_if(|_| !is_reading) {
             self.snapshot_source(barrier, runtime, env);
         }
+        self.begin_queued_batch(runtime, env);
     }
 
     fn has_open_snapshot(&self) -> bool {
@@ -282,6 +292,7 @@ impl TaskRecovery for TaskCheckpointer {
     fn abort(&mut self, checkpoint: CheckpointId, runtime: &mut TaskRuntime, env: &mut Env) {
         runtime.abort_checkpoint(checkpoint, env);
         self.batch_barrier.take_if(|batch| batch.checkpoint == checkpoint);
+        self.queued_batches.retain(|batch| batch.checkpoint != checkpoint);
         if self.pending.take_if(|pending| pending.barrier.checkpoint == checkpoint).is_some() {
             env.reserve(Site::InFlight, runtime.id, 0);
         }
@@ -305,8 +316,27 @@ impl TaskCheckpointer {
         if !env.is_running || !source.is_new_checkpoint(barrier.checkpoint) {
             return;
         }
-        let in_batches = env.cluster.recovery.micro_batches().is_some();
-        if in_batches && source.begin_batch(barrier.base, env.cx.now()) {
+        if env.cluster.has_commit_phase() {
+            self.queued_batches.push_back(barrier);
+            self.begin_queued_batch(runtime, env);
+        } else if env.cluster.recovery.micro_batches().is_some() {
+            self.begin_batch(barrier, runtime, env);
+        } else {
+            self.snapshot_source(barrier, runtime, env);
+        }
+    }
+
+    fn begin_queued_batch(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        if self.batch_barrier.is_none()
+            && let Some(barrier) = self.queued_batches.pop_front()
+        {
+            self.begin_batch(barrier, runtime, env);
+        }
+    }
+
+    fn begin_batch(&mut self, barrier: Barrier, runtime: &mut TaskRuntime, env: &mut Env) {
+        let Role::Source(source) = &mut runtime.role else { return };
+        if source.begin_batch(barrier.base, env) {
             // End the batch still being read, unless it must repeat the same records.
             let may_end = !env.cluster.recovery.repeats_batches();
             if let Some(previous) = self.batch_barrier.replace(barrier).filter(|_| may_end) {

@@ -7,6 +7,8 @@ stormglass_api::planted_bugs! {
         "a task that survives a failure counts batches as consumed that it has only received",
     POSITION_BEHIND_STATE = "position-behind-state" from "a commit in two steps":
         "a transaction commits the state of a task, but not its input offsets",
+    LOST_TASK_KEEPS_STATE = "lost-task-keeps-state" from "Kafka Streams' `handleLostAll`":
+        "a thread that has left its consumer group aborts its transaction, but keeps its state",
     UNCOMMITTED_KEPT = "uncommitted-kept" from "what KIP-892 is about":
         "with changelogs, a task writes uncommitted state to its local disk",
 }

@@ -14,6 +14,7 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::{Component, Delivery, Grouping, Topology};
 use stormglass_api::value;
 use stormglass_api::value::Value;
+use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::output::OutputId;
@@ -21,6 +22,7 @@ use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
 };
 use stormglass_cluster::message::Data;
+use stormglass_cluster::micro_batches::bugs::NEXT_BATCH_PERSISTED;
 use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
@@ -30,6 +32,7 @@ use stormglass_cluster::probes::Probe;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
+use super::held_batches::HeldBatches;
 use crate::task::bugs;
 use crate::task::links::{Env, Failed, TaskResult};
 
@@ -61,6 +64,8 @@ pub(crate) struct ConnectorSink {
     /// Newest completed checkpoint that the sink was notified of.
     completed: CheckpointId,
     is_retry_scheduled: bool,
+    /// Present if the sink writes micro-batches in their commit phase.
+    held: Option<HeldBatches>,
 }
 
 fn new_writer(task: TaskId, delivery: Delivery, topology: &Topology) -> Box<dyn SinkWriter> {
@@ -74,11 +79,13 @@ fn committer(writer: &mut dyn SinkWriter) -> &mut dyn SinkCommitter {
 }
 
 impl ConnectorSink {
-    pub(super) fn new(task: TaskId, delivery: Delivery, topology: &Topology) -> Self {
+    pub(super) fn new(task: TaskId, delivery: Delivery, cluster: &Cluster) -> Self {
+        let holds_batches = cluster.has_commit_phase()
+            && cluster.recovery.micro_batches().is_some_and(|batches| batches.persists(delivery));
         ConnectorSink {
             task,
             delivery,
-            writer: new_writer(task, delivery, topology),
+            writer: new_writer(task, delivery, &cluster.topology),
             opening: Some(Vec::new()),
             sequence: 0,
             next_checkpoint: CheckpointId(1),
@@ -88,6 +95,7 @@ impl ConnectorSink {
             pending: Vec::new(),
             completed: CheckpointId(0),
             is_retry_scheduled: false,
+            held: holds_batches.then(HeldBatches::default),
         }
     }
 
@@ -148,23 +156,55 @@ impl ConnectorSink {
     pub(super) fn write(&mut self, data: &Arc<Data>, env: &mut Env) {
         assert!(self.opening.is_none(), "a sink is open before it writes");
         let topology = &env.cluster.topology;
+        let (component, delivery) = (topology.component_of(self.task), self.delivery);
+        let is_idempotent = delivery == Delivery::Idempotent;
+        let upserts =
+            is_idempotent || SinkSetup { topology, component, delivery }.commits_upserts();
         let batch = SinkBatch {
             data: Arc::clone(data),
-            keys: match self.delivery.is_keyed() {
-                true => keys(topology, topology.component_of(self.task), data),
+            keys: match upserts || delivery.is_keyed() {
+                true => keys(topology, component, data),
                 false => Vec::new(),
             },
             generation: env.generation,
             checkpoint: self.next_checkpoint,
             first_sequence: self.sequence,
             delivery: self.delivery,
-            has_changes: self.delivery == Delivery::Idempotent && has_changes(topology, data),
+            has_changes: upserts && has_changes(topology, data),
         };
-        if batch.has_changes {
+        if batch.has_changes && is_idempotent {
             observe_deletions(&batch, env);
         }
         self.sequence += batch.len() as u32;
-        self.call(None, env, |writer, cx| writer.write(&batch, cx));
+        match &mut self.held {
+            Some(held) => held.open.push(batch),
+            None => self.call(None, env, |writer, cx| writer.write(&batch, cx)),
+        }
+    }
+
+    pub(crate) fn on_commit_batch(&mut self, barrier: Barrier, env: &mut Env) {
+        if let Some(held) = &mut self.held {
+            held.order = Some(barrier);
+            self.persist_if_due(env);
+        }
+    }
+
+    /// Writes and flushes the oldest micro-batch, if it may be committed.
+    fn persist_if_due(&mut self, env: &mut Env) {
+        let Some(held) = &mut self.held else { return };
+        let Some((barrier, mut rows)) = held.take_due() else { return };
+        if !held.next_rows().is_empty() && env.cx.bug(NEXT_BATCH_PERSISTED) {
+            rows.append(held.next_rows());
+        }
+        if !rows.is_empty() {
+            let batches = env.cluster.recovery.micro_batches().expect("only these are held");
+            let txid = batches.spout.txid(barrier);
+            self.call(Some(barrier), env, |writer, cx| writer.persist(txid, &rows, cx));
+        }
+        if self.flush(barrier.checkpoint, Some(barrier), env).is_none() {
+            // The snapshot waits for this report.
+            self.call(None, env, |_, cx| cx.report(SinkProgress::Flushed(barrier.checkpoint)));
+        }
     }
 
     /// Flushes a sink without transactions. Returns the checkpoint whose flush is outstanding.
@@ -199,6 +239,11 @@ impl ConnectorSink {
         let checkpoint = barrier.checkpoint;
         assert!(checkpoint >= self.next_checkpoint, "snapshots have rising numbers");
         self.next_checkpoint = CheckpointId(checkpoint.0 + 1);
+        if let Some(held) = &mut self.held {
+            held.end_batch(checkpoint);
+            self.persist_if_due(env);
+            return Some(checkpoint);
+        }
         if !self.delivery.is_transactional() {
             return self.flush(checkpoint, Some(barrier), env);
         }
@@ -258,6 +303,9 @@ impl ConnectorSink {
     pub(super) fn wait(&self) -> Option<Wait> {
         if self.outstanding_flush().is_some() {
             return Some(Wait::Flush { after: self.flushed });
+        }
+        if let Some(held) = &self.held {
+            return held.oldest().map(|checkpoint| Wait::BatchCommit { checkpoint });
         }
         let checkpoint = self.pending.first()?.checkpoint;
         Some(Wait::Commit { checkpoint, is_complete: checkpoint <= self.completed })

@@ -251,6 +251,8 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         },
         regions: Default::default(),
         state: KeyedStateSettings { in_flight: 1, ..Default::default() },
+        executors: Default::default(),
+        max_poll_interval: None,
         changes_per_tuple: Default::default(),
         storage_engine: None,
         barriers: variant.barriers,

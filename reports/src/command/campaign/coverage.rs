@@ -20,6 +20,7 @@ use super::fault_matrix::FaultCoverage;
 use super::row::{RunCounts, has_no_sinks};
 use crate::page::Terminal;
 use crate::summary::checkpoints;
+use crate::text::never_reached;
 
 mod page;
 
@@ -76,6 +77,9 @@ pub(super) struct JobCoverage {
     within_reach: Vec<&'static str>,
     /// Number of runs in which each rare event occurred.
     rare_events: BTreeMap<String, u64>,
+    /// Number of runs that reached each `sometimes`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    sometimes: BTreeMap<String, u64>,
 }
 
 /// Numbers of runs in which a kind of fault was planned and took effect.
@@ -138,6 +142,9 @@ impl Coverage for JobCoverage {
             counts.effective += u64::from(*took_effect);
         }
         self.coverage.add(&run.struck);
+        for (name, is_reached) in run.sometimes {
+            *self.sometimes.entry(name).or_default() += u64::from(is_reached);
+        }
         for name in &run.seen {
             *self.rare_events.entry(name.clone()).or_default() += 1;
         }
@@ -164,6 +171,10 @@ impl Coverage for JobCoverage {
             json[key] = groups.map(|group| group.seeds).sum::<u64>().into();
         }
         json
+    }
+
+    fn gap(&self) -> Option<(Verdict, String)> {
+        Some((Verdict::Broken, never_reached(&self.sometimes)?))
     }
 
     fn caveats(&self, tally: &Tally) -> Vec<(u64, &str)> {

@@ -1,10 +1,11 @@
 //! The row of a stream job's run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
+use stormglass_generators::jobs::SEPARATOR;
 use stormglass_harness::campaign::row::{FirstViolation, RunRow, UnjudgedReason};
 use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome};
@@ -60,6 +61,8 @@ pub(super) struct RunCounts {
     /// Names of the rare events that occurred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) seen: Vec<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) sometimes: BTreeMap<String, bool>,
 }
 
 pub(super) fn has_no_sinks(counts: &AuditCounts) -> bool {
@@ -87,6 +90,23 @@ pub(super) struct EffectiveFault(
     pub(super) Option<ProtocolRole>,
     pub(super) Vec<Phase>,
 );
+
+/// Returns the drawn alternatives, and the operations that have met their steps. Waits count only
+/// if time was skipped.
+fn alternatives(outcome: &RunOutcome) -> BTreeMap<String, String> {
+    let met = BTreeSet::from_iter(outcome.aimed.iter().filter_map(|planned| {
+        Some(format!("{} at {}", planned.operation.name(), planned.step.as_ref()?.event_name()))
+    }));
+    let mut drew = outcome.drew.clone();
+    drew.remove("aimed operations");
+    if outcome.quiet.is_empty() && drew.contains_key("job") {
+        drew.remove("waits");
+    }
+    if !met.is_empty() {
+        drew.insert("aimed operations".to_string(), Vec::from_iter(met).join(SEPARATOR));
+    }
+    drew
+}
 
 /// Returns the row of a run. `scenario` is the one that the seed drew.
 pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> RunRow {
@@ -142,7 +162,7 @@ impl RunCounts {
         let seen = outcome.probes.iter().filter(|(_, times)| *times > 0);
         RunCounts {
             coordinators: outcome.coordinators,
-            drew: outcome.drew.clone(),
+            drew: alternatives(outcome),
             faults,
             struck: effective.collect(),
             duplicates: duplicates.updates + duplicates.outputs > 0,
@@ -159,6 +179,7 @@ impl RunCounts {
             detection_ns: median(&detection.delay),
             asked: leaders.operations,
             answered: leaders.answered,
+            sometimes: outcome.sometimes.iter().map(|(name, is)| (name.to_string(), *is)).collect(),
             seen: seen.map(|(name, _)| name.to_string()).collect(),
         }
     }

@@ -106,6 +106,19 @@ fn an_aggregating_sink_does_not_count_floats_as_zero() {
 }
 
 #[test]
+fn a_lucky_run_claims_no_more_than_its_spout_and_state_promise() {
+    let claims =
+        [("opaque", "exactly-once"), ("plain", "at-least-once"), ("transactional", "no guarantee")];
+    for (state, claim) in claims {
+        let pair = format!("micro-batches={{ spout = 'opaque', state = '{state}' }}");
+        let settings = [pair.as_str(), "fault=[]", "input.words.count=50"];
+        let page = Simulation::set("batches", &settings).run(0).page;
+        assert!(page.starts_with(&format!("holds: {claim},")), "{page}");
+        assert!(page.contains(&format!("the opaque spout and {state} state")), "{page}");
+    }
+}
+
+#[test]
 fn a_window_finds_its_fields_in_each_input() {
     let inputs = [("sales", "merchant"), ("payments", "merchant")];
     let mut topology =

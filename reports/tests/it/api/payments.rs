@@ -27,6 +27,9 @@ struct Book {
 impl Bolt for Book {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["account", "payment", "balance"]).state(SEEN).state(BALANCE);
+        if self.variant == "probed" {
+            declarer.sometimes("copy").sometimes("refund");
+        }
     }
 
     #[allow(clippy::disallowed_types, reason = "it is the mistake")]
@@ -38,6 +41,7 @@ impl Bolt for Book {
                 return Ok(());
             }
         } else if SEEN.get(cx, &payment).is_some() {
+            cx.sometimes("copy", true);
             return Ok(());
         } else {
             SEEN.put(cx, payment.clone(), 1i64.into());
@@ -50,6 +54,7 @@ impl Bolt for Book {
             cents -= 1;
         }
         let balance = cents + cx.get(BALANCE).and_then(Value::as_int).unwrap_or(0);
+        cx.always("within-limit", self.variant != "limit" || balance < 3_000);
         cx.put(BALANCE, balance.into());
         cx.emit(&[account, payment, balance.into()]);
         Ok(())
@@ -73,14 +78,15 @@ fn folder(name: &str) -> Folder {
     folder
 }
 
+fn registry() -> Registry {
+    Registry::default().with_settings("pay", topology).with_connector::<vault::Settings>("vault")
+}
+
 /// Runs a command, in which `./` is the folder. Returns its text on one line.
 fn command(folder: &Folder, line: &str) -> String {
-    let registry = Registry::default()
-        .with_settings("pay", topology)
-        .with_connector::<vault::Settings>("vault");
     let words = ["stormglass"].into_iter().chain(line.split(' '));
     let cli: Cli = clap::Parser::parse_from(words.map(|word| word.replace("./", &folder.path(""))));
-    let text = execute(&cli.command, &registry).unwrap().text;
+    let text = execute(&cli.command, &registry()).unwrap().text;
     println!("{text}");
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
@@ -171,4 +177,76 @@ fn a_sink_that_never_aborts_gets_a_warning() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn a_false_always_breaks_the_run_with_its_name() {
+    let folder = folder("always");
+    for (setting, name) in [
+        ("topology.settings.variant=limit", "`within-limit`"),
+        ("services.vault.variant=strict", "`starts-empty`"),
+    ] {
+        let text =
+            command(&folder, &format!("run ./pay.toml -s 1 --case ./it.json --set {setting}"));
+        assert!(text.starts_with("broken") && text.contains(name));
+    }
+}
+
+#[test]
+fn a_campaign_lists_each_sometimes_that_it_never_reaches() {
+    let folder = folder("sometimes");
+    let line = "campaign ./pay.toml --seeds 2 -j1 --out ./runs --coverage --set fault=[] \
+                --set topology.settings.variant=probed --set services.vault.variant=probed";
+    let text = command(&folder, line);
+    assert!(text.starts_with("broken: `recommit`, `refund`, `several-due` are not reached"));
+    assert!(text.contains("copy in 2 runs") && text.contains("refund in 0 runs"));
+}
+
+#[test]
+#[should_panic = "`refund` is not reached in the seeds 0..1"]
+fn a_test_demands_each_sometimes() {
+    let folder = folder("demands");
+    let settings = ["topology.settings.variant=probed"];
+    Simulation::set(&folder.path("pay.toml"), &settings).with(registry()).holds(0..1);
+}
+
+/// Returns the payments on the cluster, and with the faults, of a new project.
+fn with_faults_of_template(folder: &Folder, variant: &str) -> Simulation {
+    let template = std::fs::read_to_string("templates/topology/scenarios/faults.toml").unwrap();
+    let (job, _) = include_str!("payments/pay.toml").split_once("[cluster]").unwrap();
+    let (_, faults) = template.split_once("[cluster]").unwrap();
+    folder.write("new.toml", &format!("{job}[cluster]{faults}"));
+    let setting = format!("services.vault.variant={variant}");
+    let simulation = Simulation::set(&folder.path("new.toml"), &[&setting]);
+    simulation.with(registry()).cases_into(folder.path("cases"))
+}
+
+fn assert_template_finds(variant: &str, seeds: u64) {
+    let folder = folder(&format!("template-{variant}"));
+    let simulation = with_faults_of_template(&folder, variant);
+    let mut runs = (0..seeds).map(|seed| simulation.run(seed));
+    let run = runs.find(|run| !run.outcome.violations().is_empty()).expect(variant);
+    println!("{variant}: seed {}\n{}", run.outcome.seed, run.page);
+    assert_eq!(run.outcome.summary(), "broken (no-loss)");
+    with_faults_of_template(&folder, "right").holds(run.outcome.seed..run.outcome.seed + 1);
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn the_faults_of_a_new_project_find_three_losing_sinks() {
+    for variant in ["no-recommit", "abort-others", "commit-last"] {
+        assert_template_finds(variant, 20);
+    }
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn the_faults_of_a_new_project_find_a_zombie_that_aborts_newer_transactions() {
+    assert_template_finds("abort-newer", 200);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn the_faults_of_a_new_project_reach_the_hard_cases_of_a_right_sink() {
+    with_faults_of_template(&folder("template-probed"), "probed").holds(0..20);
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::program::Folder;
-use crate::programs::assert_says;
+use crate::programs::{self, assert_says};
 
 const TOTALS: &str = "SELECT k, SUM(v) FROM t WHERE k > 0 GROUP BY k";
 const WINDOWS: &str = "SELECT k, SUM(v) FROM t GROUP BY k, TUMBLE(ts, INTERVAL '1' SECOND)";
@@ -155,4 +155,13 @@ fn run_and_check_agree_on_each_rule() {
             assert_says(&folder.shell(&format!("{command} --allow {rule}=0")), 1, rule);
         }
     }
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn the_tuples_of_a_child_spout_are_followed() {
+    let bolt = "values[0] and emit(*values); ack()";
+    let Some(folder) = programs::job("account", programs::RELIABLE, bolt) else { return };
+    let calm = folder.shell("stormglass run job.yaml -s 1 -v --set fault=[] --set chaos=[]");
+    assert_says(&calm, 0, "300 = 200 used + 100 filtered + 0 pending + 0 lost");
 }

@@ -96,3 +96,34 @@ fn a_job_that_waits_for_a_timer_is_not_overloaded() {
     let patient = run("waits-for-a-timer", "--set phases.lull=1min");
     assert!(patient.starts_with("holds"), "{patient}");
 }
+
+#[test]
+fn the_failures_of_an_upstream_job_are_not_those_of_its_reader() {
+    let report = run("calm-reader", "");
+    assert!(report.starts_with("holds"), "{report}");
+}
+
+#[test]
+fn requests_behind_slow_network_cards_need_a_longer_timeout() {
+    assert_remedy("table-behind-slow-cards", "", "services.table.timeout");
+}
+
+#[test]
+fn the_trial_of_a_remedy_gets_no_more_time_than_a_run() {
+    assert_remedy("slow-database", "", "checkpoint.timeout");
+}
+
+#[test]
+fn a_congested_service_misses_no_deadline() {
+    let report = run("slow-brokers", "");
+    assert!(report.starts_with("not judged: the job's work exceeds"), "{report}");
+}
+
+/// A world that is fast from its start would refuse no request, and so hide the bug.
+#[test]
+fn a_timeout_of_work_that_hangs_is_no_overload() {
+    let report = run("throttled-store", "--bug refused-request-forgotten");
+    assert!(report.starts_with("missed"), "{report}");
+    let report = run("throttled-store", "");
+    assert!(report.starts_with("holds"), "{report}");
+}

@@ -265,7 +265,7 @@ pub struct LimitSettings {
     pub events: Option<u64>,
     /// Maximum memory for state and tuples, as estimated by the simulation. If absent, 1GB,
     /// plus 8kB per record and 64 times the size of the input.
-    #[setting(default)]
+    #[setting(default, not_drawn = "a run that reaches a limit is not judged")]
     pub memory: Option<Size>,
 }
 

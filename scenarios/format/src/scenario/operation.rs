@@ -12,14 +12,15 @@ use stormglass_sim::units::{Between, Names, Share};
 
 use super::document::{exactly_one, with_variants};
 use super::topology::TopologySettings;
-use super::{Role, Target, Time};
+use super::{EventTriggerSpec, RecoveryMechanism, Role, Target, Time};
 use crate::json;
 
 /// An operation as written in a scenario, with a range of times from which each seed draws one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OperationSpec {
-    /// Time of the request. There is no event trigger, because the operator only has a clock.
+    /// Time of the request, or from which it waits for `on`.
     pub at: Time,
+    pub on: Option<EventTriggerSpec>,
     pub operation: Operation,
     /// Time after which the operator stops waiting for a reply; never if absent.
     pub patience: Option<Span>,
@@ -187,6 +188,10 @@ struct Written {
     /// Time of the request: "30s", "20%..40%" of the input's duration, or "storm" for any time in
     /// the fault window.
     at: Time,
+    /// A trigger as that of a fault. The request then arrives at about the first such step after
+    /// `at`, if one comes during the input. Later operations wait for it.
+    #[setting(default)]
+    on: Option<EventTriggerSpec>,
     /// Time after which the operator stops retrying; the operation may still take effect. If
     /// absent, the request is retried until it succeeds.
     #[setting(default)]
@@ -195,7 +200,7 @@ struct Written {
 
 impl TreeForm for OperationSpec {
     fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
-        let (Written { at, patience }, found) = read_beside(from, Operation::NAMES)?;
+        let (Written { at, on, patience }, found) = read_beside(from, Operation::NAMES)?;
         let none = [
             "the operation has no request",
             "add a request, such as `rebalance = { workers = 8 }`",
@@ -208,10 +213,11 @@ impl TreeForm for OperationSpec {
             let message = format!("expected tasks by component, found {}", tasks.describe());
             return Err(tasks.error(message, "write, for example, `parallelism = { count = 3 }`"));
         }
-        Ok(OperationSpec { at, operation: Operation::read_variant(request)?, patience })
+        Ok(OperationSpec { at, on, operation: Operation::read_variant(request)?, patience })
     }
     fn write_tree(&self) -> TreeNode {
-        Written { at: self.at, patience: self.patience }.write().concat(self.operation.write())
+        let written = Written { at: self.at, on: self.on.clone(), patience: self.patience };
+        written.write().concat(self.operation.write())
     }
 }
 serde_as_tree!(OperationSpec, schema = with_variants::<Written, Operation>);
@@ -231,8 +237,12 @@ impl Operation {
     /// The name in `allow-hazards` that accepts wrong state after an upgrade.
     pub const UPGRADE_HAZARD: &str = "upgrade";
 
-    /// Returns an upgrade that changes only the numbers of tasks.
-    pub fn rescale(parallelism: BTreeMap<String, u16>) -> Operation {
+    /// Returns the operation that changes only the parallelism. Without checkpoints, state belongs
+    /// to its task, so the same tasks get another number of threads.
+    pub fn rescale(parallelism: BTreeMap<String, u16>, recovery: RecoveryMechanism) -> Operation {
+        if !recovery.takes_checkpoints() {
+            return Operation::Rebalance { workers: None, executors: parallelism };
+        }
         Operation::Upgrade {
             stop: None,
             from: None,

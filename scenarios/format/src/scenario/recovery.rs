@@ -2,6 +2,8 @@
 
 use stormglass_cluster::cluster::Guarantee;
 use stormglass_cluster::cluster::Recovery;
+use stormglass_connectors::kafka::group::ConsumerGroupSettings;
+use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::units::Names;
 
 use crate::scenario::{EventKind, Scenario};
@@ -29,6 +31,31 @@ pub enum RecoveryMechanism {
     ActiveReplication,
     /// Acking, and state that is rebuilt from the last records of the input. At least once.
     Replay,
+}
+
+impl Scenario {
+    /// Returns the consumer groups of a job with changelogs, each with its service. A valid job has
+    /// at most one. Building the topology reports mistakes in their keys.
+    pub fn stream_groups(&self) -> impl Iterator<Item = (&str, ConsumerGroupSettings)> {
+        let services = self.cluster.services.iter();
+        services.filter(|_| self.recovery == RecoveryMechanism::Changelog).filter_map(
+            |(name, service)| {
+                let group = ConsumerGroupSettings::read(service.settings.0.find("group")?).ok()?;
+                group.check().is_ok().then_some((name.as_str(), group))
+            },
+        )
+    }
+
+    /// Lets the sessions of that group detect the failures of workers.
+    pub(super) fn use_group_heartbeats(&mut self) {
+        let Some((_, group)) = self.stream_groups().next() else { return };
+        if !self.origin.has_key("cluster.heartbeat-timeout") {
+            self.cluster.heartbeat_timeout = group.session_timeout;
+        }
+        if !self.origin.has_key("cluster.heartbeat-interval") {
+            self.cluster.heartbeat_interval = group.heartbeat_interval;
+        }
+    }
 }
 
 impl RecoveryMechanism {

@@ -32,6 +32,9 @@ pub struct TopologyChoice {
     /// Number of tasks by component. Other components keep the number that the topology sets.
     #[setting(default)]
     pub parallelism: BTreeMap<String, u16>,
+    /// Number of threads by component, until a `rebalance`. Other components have one per task.
+    #[setting(default)]
+    pub executors: BTreeMap<String, u16>,
     /// CPU time per tuple, by component. Other components keep the time that the topology sets.
     #[setting(default)]
     pub cpu: BTreeMap<String, Span>,
@@ -41,6 +44,10 @@ pub struct TopologyChoice {
     /// Delivery mode by sink. Other sinks keep the mode that the topology sets.
     #[setting(default)]
     pub sinks: BTreeMap<String, Delivery>,
+    /// Sinks whose tuples replace or delete the row of their key, in transactions. A transactional
+    /// table of a script does so if it has a primary key.
+    #[setting(default)]
+    pub upserts: Vec<String>,
     /// Service by component: the one that a sink writes to, or in which a bolt looks up rows.
     /// Other components use the service that the topology names, or the default one.
     #[setting(default)]
@@ -105,6 +112,12 @@ pub enum ScriptEngine {
 }
 
 impl TopologyChoice {
+    /// Whether the scenario makes a sink write rows under keys.
+    pub fn writes_by_key(&self, sink: &str) -> bool {
+        self.sinks.get(sink) == Some(&Delivery::Idempotent)
+            || self.upserts.iter().any(|name| name == sink)
+    }
+
     /// Whether a key of `parallelism` stands for all chains of a jar.
     pub(crate) fn means_all_chains(&self, key: &str) -> bool {
         self.jar.is_some() && key == JarSettings::ALL_CHAINS

@@ -1,74 +1,55 @@
-//! Checks the settings of aggregating sinks, whose guarantee depends on the kinds of spout and
-//! state (see the engine's `micro_batches`).
+//! Checks the settings of sinks that write whole micro-batches. Each pair of spout and state may
+//! claim any guarantee, so that a run can show how it breaks.
 
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
-use stormglass_cluster::cluster::MicroBatchSettings;
 use stormglass_cluster::micro_batches::batch_table::TableKind;
-use stormglass_cluster::micro_batches::spouts::SpoutKind;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Alignment, Guarantee, Operation, RecoveryMechanism, Scenario};
 
 pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let MicroBatchSettings { spout, state } = scenario.micro_batches;
-    let is_aggregating =
-        |kind: &ComponentKind| matches!(kind, ComponentKind::Sink(Delivery::Aggregating));
-    let Some(sink) = topology.components().iter().find(|component| is_aggregating(&component.kind))
-    else {
-        if state == TableKind::Opaque {
-            return Ok(());
-        }
-        let message =
-            format!("`{}` has no aggregating sink that would have a state", topology.name());
-        let help = "remove it, or name one in `topology.sinks`";
-        return invalid("micro-batches.state", message, help);
+    let (batches, name) = (scenario.micro_batches, topology.name());
+    let sink_with = |delivery: Delivery| {
+        let mut sinks = topology.sinks();
+        sinks.find(|sink| matches!(sink.kind, ComponentKind::Sink(own) if own == delivery))
     };
+    let help = "remove it, or name one in `topology.sinks`";
+    let aggregating = sink_with(Delivery::Aggregating);
+    if aggregating.is_none() && batches.state != TableKind::Opaque {
+        let message = format!("`{name}` has no aggregating sink that would have a state");
+        return invalid("micro-batches.state", message, help);
+    }
+    if batches.partition_persist {
+        let direct = sink_with(Delivery::Plain).or(sink_with(Delivery::Idempotent));
+        let Some(sink) = direct.or(aggregating) else {
+            let message = format!("`{name}` has no plain or idempotent sink to persist batches");
+            return invalid("micro-batches.partition-persist", message, help);
+        };
+        return check_whole_batches(scenario, &sink.name);
+    }
+    let Some(sink) = aggregating else { return Ok(()) };
     if scenario.recovery != RecoveryMechanism::MicroBatches {
         let (sink, mechanism) = (&sink.name, scenario.recovery.name());
         let message =
             format!("`{sink}` adds up batches, and there are none with recovery = \"{mechanism}\"");
         return invalid("recovery", message, "set recovery = \"micro-batches\"");
     }
-    check_whole_batches(scenario)?;
-    if (spout, state) == (SpoutKind::Opaque, TableKind::Transactional) {
-        let message = "records are lost: a transactional state ignores a batch that comes again, \
-            and that of an opaque spout has other records then";
-        return invalid("micro-batches.state", message, "set micro-batches.state = \"opaque\"");
-    }
-    if scenario.guarantee != Guarantee::ExactlyOnce {
-        return Ok(());
-    }
-    let help = |key: &str| {
-        format!("set micro-batches.{key} = \"opaque\", or guarantee = \"at-least-once\"")
-    };
-    if spout == SpoutKind::Plain {
-        let message = "a plain spout repeats records in a new batch, so that they count again";
-        return invalid("micro-batches.spout", message, help("spout"));
-    }
-    if state == TableKind::Plain {
-        let message = "a plain state does not notice that a batch comes again: it counts again";
-        return invalid("micro-batches.state", message, help("state"));
-    }
-    Ok(())
+    check_whole_batches(scenario, &sink.name)
 }
 
-/// Rejects settings that would keep aggregating sinks from applying whole batches, one at a time.
-fn check_whole_batches(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let sinks = "aggregating sinks add up whole batches";
-    if scenario.checkpoint.max_concurrent > 1 {
-        let message = format!("{sinks}, one at a time");
-        return invalid("checkpoint.max-concurrent", message, "remove it");
-    }
+/// Rejects settings that would keep a sink from writing whole batches.
+fn check_whole_batches(scenario: &Scenario, sink: &str) -> Result<(), InvalidValue> {
+    let rule = format!("`{sink}` writes whole batches");
     if scenario.checkpoint.mode != Guarantee::ExactlyOnce {
-        return invalid("checkpoint.mode", sinks, "remove it");
+        return invalid("checkpoint.mode", rule, "remove it");
     }
     if scenario.checkpoint.alignment != Alignment::Aligned {
-        return invalid("checkpoint.alignment", sinks, "remove it");
+        return invalid("checkpoint.alignment", rule, "remove it");
     }
     let mut operations = scenario.operations.iter().map(|spec| &spec.operation);
     if operations.any(|operation| matches!(operation, Operation::Savepoint {})) {
-        let message = format!("{sinks}, and a savepoint would end one early");
-        return invalid("operation", message, "remove the savepoint");
+        let message = format!("{rule}, and a savepoint of a running job would split one");
+        return invalid("operation", message, "use `stop-with-savepoint` or `upgrade`");
     }
     Ok(())
 }

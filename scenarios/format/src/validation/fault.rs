@@ -28,7 +28,7 @@ pub(super) fn check(scenario: &Scenario, fault: &FaultSpec) -> Result<(), Invali
         TriggerSpec::At(at) => {
             check_time(&scenario.phases, at).map_err(|wrong| wrong.under("at"))?
         }
-        TriggerSpec::On(on) => trigger::check(scenario, fault, on)?,
+        TriggerSpec::On(on) => trigger::check(scenario, on)?,
     }
     check_repetition(fault)?;
     check_action(scenario, fault).map_err(|wrong| wrong.under(fault.action.name()))

@@ -1,5 +1,6 @@
 //! Checks operations, and that their order is the same in every seed.
 
+use super::trigger;
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Operation, OperationSpec, RecoveryMechanism, Role, Scenario, Target};
 use stormglass_sim::settings::Ranges;
@@ -12,8 +13,17 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         at.ordering_range(scenario.phases.storm)
             .check_ranges()
             .map_err(|wrong| wrong.under("at").under(&path))?;
+        if let Some(on) = &spec.on {
+            trigger::check(scenario, on).map_err(|wrong| wrong.under(&path))?;
+        }
         let locate = |wrong: InvalidValue| wrong.under(operation.name()).under(&path);
         check_request(scenario, spec).map_err(locate)?;
+    }
+    for (number, job) in (1..).zip(&scenario.submissions) {
+        if let Some(at) = job.operations.iter().position(|spec| spec.on.is_some()) {
+            let path = format!("submit.{number}.operation.{}.on", at + 1);
+            return invalid(path, "a submitted job has no triggers", "remove `on`");
+        }
     }
     let supervisors = scenario.operations.iter().filter_map(|spec| spec.operation.supervisor());
     supervisors.into_iter().try_for_each(|number| check_join_order(scenario, number))

@@ -40,6 +40,7 @@ impl Plan {
     pub fn operation_specs(&self) -> Vec<OperationSpec> {
         let specs = self.operations.iter().map(|planned| OperationSpec {
             at: Time::At(Between::just(planned.at.since(Instant::ZERO))),
+            on: None,
             operation: planned.operation.clone(),
             patience: planned.patience,
         });

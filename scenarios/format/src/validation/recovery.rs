@@ -6,7 +6,9 @@ use stormglass_flink_rules::options::table::INTERRUPTIBLE_TIMERS;
 use stormglass_sim::time::Span;
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{Alignment, Guarantee, Operation, RecoveryMechanism, Scenario, StateBackend};
+use crate::scenario::{
+    Alignment, DetectorKind, Guarantee, Operation, RecoveryMechanism, Scenario, StateBackend,
+};
 
 /// Minimum interval of the checkpoint spout, as in Storm.
 const MIN_SPOUT_INTERVAL: Span = Span::millis(100);
@@ -55,7 +57,37 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     if mechanism == RecoveryMechanism::Replay {
         check_replay(scenario)?;
     }
+    check_stream_group(scenario)?;
     check_barriers(scenario)
+}
+
+fn check_stream_group(scenario: &Scenario) -> Result<(), InvalidValue> {
+    let mut groups = scenario.stream_groups();
+    let Some((service, group)) = groups.next() else { return Ok(()) };
+    let (path, cluster) = (format!("services.{service}.group"), &scenario.cluster);
+    if let Some((other, _)) = groups.next() {
+        let message = format!("a job with changelogs is one group, and `{other}` has one, too");
+        return invalid(path, message, "remove one of them");
+    }
+    if group.assignor.is_some() || group.protocol != Default::default() {
+        let message = "with changelogs, `cluster.scheduler` assigns whole tasks";
+        return invalid(path, message, "remove `assignor` and `protocol`");
+    }
+    let key = if cluster.heartbeat_timeout != group.session_timeout {
+        "cluster.heartbeat-timeout"
+    } else if cluster.heartbeat_interval != group.heartbeat_interval {
+        "cluster.heartbeat-interval"
+    } else if cluster.detector != DetectorKind::Fixed {
+        "cluster.detector"
+    } else {
+        return Ok(());
+    };
+    let message = format!("`{key}` contradicts `{path}`, whose sessions detect failures");
+    invalid(
+        key,
+        message,
+        "remove it, and set the group's `session-timeout` and `heartbeat-interval`",
+    )
 }
 
 fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
@@ -65,7 +97,8 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     if operations
         .any(|asked| matches!(asked, Savepoint {} | StopWithSavepoint { .. } | Upgrade { .. }))
     {
-        let help = "savepoints need recovery = \"checkpoints\"";
+        let help = "savepoints need recovery = \"checkpoints\"; to rescale this job, write \
+            `rebalance.executors` or `rebalance.workers`";
         return invalid("recovery", format!("there are no savepoints with \"{name}\""), help);
     }
     let uses_changelogs = scenario.recovery.uses_changelogs();

@@ -172,6 +172,17 @@ fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
                 let delivery =
                     RecoveryMechanism::engine_config(scenario).effective_delivery(declared);
                 let setup = SinkSetup { topology, component, delivery };
+                if scenario.topology.upserts.contains(&name.to_string()) && !setup.commits_upserts()
+                {
+                    let kind = service.kind;
+                    let message = format!(
+                        "`{name}` is {delivery} and writes to `{kind}`, but only transactional \
+                         sinks of `postgres` and `table-format` upsert in transactions"
+                    );
+                    let help =
+                        format!("remove it, or change `topology.sinks.{name}` or its service");
+                    return invalid("topology.upserts", message, help);
+                }
                 if let Err(reason) = check_sink(scenario, service, &setup) {
                     let message = format!("`{name}` cannot write to `{}`: {reason}", service.name);
                     let help = if delivery == declared {

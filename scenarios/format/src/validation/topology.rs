@@ -77,14 +77,11 @@ impl Scenario {
     /// Compares all that [`Scenario::script_topology`] and [`Scenario::sql_topology`] read.
     fn has_plan_of(&self, other: &Scenario) -> bool {
         let (ours, theirs) = (&self.topology, &other.topology);
-        let upserts = |job: &Scenario| {
-            matches!(job.topology.sinks.get("publish"), Some(Delivery::Idempotent))
-        };
         let mut topics = self.topics.keys().map(String::as_str).chain(["input"]);
         self.origin.has_script_of(&other.origin)
             && (&ours.name, &ours.sql, &ours.query) == (&theirs.name, &theirs.sql, &theirs.query)
             && ours.settings.is_absent() == theirs.settings.is_absent()
-            && upserts(self) == upserts(other)
+            && ours.writes_by_key("publish") == theirs.writes_by_key("publish")
             && self.topics.keys().eq(other.topics.keys())
             && topics.all(|topic| self.format_of(topic) == other.format_of(topic))
     }
@@ -153,9 +150,11 @@ impl Scenario {
         let exists = |name: &String| builder.component_names().any(|known| known == name);
         let choice = &mut new.topology;
         choice.parallelism.retain(|name, _| exists(name) || self.topology.means_all_chains(name));
+        choice.executors.retain(|name, _| exists(name) && !parallelism.contains_key(name));
         choice.cpu.retain(|name, _| exists(name));
         choice.snapshot_cpu.retain(|name, _| exists(name));
         choice.sinks.retain(|name, _| exists(name));
+        choice.upserts.retain(exists);
         choice.services.retain(|name, _| exists(name));
         choice.parallelism.extend(parallelism.clone());
         Ok(new)
@@ -225,6 +224,9 @@ impl Scenario {
                 Some(name) if choice.parallelism.contains_key(name.as_str()) => {
                     format!("topology.parallelism.{name}")
                 }
+                Some(name) if choice.upserts.contains(&name.to_string()) => {
+                    "topology.upserts".to_string()
+                }
                 Some(name) if choice.sinks.contains_key(name.as_str()) => {
                     format!("topology.sinks.{name}")
                 }
@@ -275,12 +277,33 @@ impl Scenario {
         for (component, name) in &choice.services {
             require_component(builder.set_service(component, name), "services", component)?;
         }
+        for sink in &choice.upserts {
+            if !builder.set_upserts(sink) {
+                let others = known.iter().map(String::as_str).filter(|name| name != sink);
+                let help = suggest(sink, others, "other components");
+                let message = format!("topology `{}` has no sink `{sink}`", choice.name);
+                return Err(origin.error_at_value("topology.upserts", message).help(help));
+            }
+            builder.set_delivery(sink, Delivery::Transactional);
+        }
         for (sink, kind) in &choice.sinks {
             let is_sink = builder.set_delivery(sink, *kind);
             require_component(is_sink || known.contains(sink), "sinks", sink)?;
             if !is_sink {
                 let path = format!("topology.sinks.{sink}");
                 return Err(origin.error_at_key(&path, format!("`{sink}` is no sink")));
+            }
+        }
+        let require_named = |path: String, component: &str| {
+            if known.iter().any(|name| name == component) {
+                return Ok(());
+            }
+            let (message, help) = unknown(component);
+            Err(origin.error_at_value(&path, message).help(help))
+        };
+        for (number, spec) in (1..).zip(&self.operations) {
+            for (key, component) in spec.on.iter().flat_map(trigger::components) {
+                require_named(format!("operation.{number}.{key}"), component)?;
             }
         }
         for (number, fault) in (1..).zip(&self.faults) {
@@ -292,12 +315,7 @@ impl Scenario {
                 TriggerSpec::At(_) => Vec::new(),
             };
             for (key, component) in named.chain(awaited) {
-                if !known.iter().any(|name| name == component) {
-                    let (message, help) = unknown(component);
-                    return Err(origin
-                        .error_at_value(&format!("fault.{number}.{key}"), message)
-                        .help(help));
-                }
+                require_named(format!("fault.{number}.{key}"), component)?;
             }
         }
         Ok(())
@@ -355,9 +373,10 @@ impl Scenario {
         let plan = SqlPlan::read_with(&sql, &format, &FlinkOptions::default().for_script())
             .and_then(|plan| {
                 plan.check_topics(&topics)?;
-                match choice.sinks.get("publish") {
-                    Some(Delivery::Idempotent) => plan.plan_upserts(&choice.name),
-                    _ => plan.plan(&choice.name),
+                if choice.writes_by_key("publish") {
+                    plan.plan_upserts(&choice.name)
+                } else {
+                    plan.plan(&choice.name)
                 }
             });
         plan.map(with_reference).map_err(|mistake| {
@@ -391,12 +410,20 @@ fn check_against(scenario: &Scenario, topology: &Topology) -> Result<(), Invalid
     database::check_view(scenario, topology)
 }
 
-/// Checks that no rebalance gives a component more executors than tasks.
+/// Checks that each executor has a task, at the start and after each rebalance.
 fn check_executors(scenario: &Scenario, topology: &Topology) -> Result<(), Diagnostic> {
+    let mut tables = vec![("topology.executors".to_string(), &scenario.topology.executors)];
+    if !scenario.recovery.takes_checkpoints() {
+        tables.push(("rescaled-from".to_string(), &scenario.rescaled_from));
+    }
     for (number, spec) in (1..).zip(&scenario.operations) {
-        let Operation::Rebalance { executors, .. } = &spec.operation else { continue };
-        for (component, executors) in executors {
-            let path = format!("operation.{number}.rebalance.executors.{component}");
+        if let Operation::Rebalance { executors, .. } = &spec.operation {
+            tables.push((format!("operation.{number}.rebalance.executors"), executors));
+        }
+    }
+    for (table, executors) in tables {
+        for (component, &executors) in executors {
+            let path = format!("{table}.{component}");
             let Some(found) = topology.find(component) else {
                 let name = topology.name();
                 let message = format!("topology `{name}` has no component `{component}`");
@@ -404,10 +431,14 @@ fn check_executors(scenario: &Scenario, topology: &Topology) -> Result<(), Diagn
                 let help = suggest(component, names, "components");
                 return Err(scenario.origin.error_at_key(&path, message).help(help));
             };
-            let tasks = found.tasks().count();
-            if usize::from(*executors) > tasks {
+            let tasks = found.parallelism;
+            if !(1..=tasks).contains(&executors) {
                 let message = format!("`{component}` has {tasks} tasks for {executors} executors");
-                let help = format!("raise topology.parallelism.{component}");
+                let help = format!(
+                    "a running job keeps its tasks, as in Storm and Kafka Streams: write 1 to \
+                    {tasks}, or raise topology.parallelism.{component} and set \
+                    topology.executors.{component} = {tasks}"
+                );
                 return Err(scenario.origin.error_at_value(&path, message).help(help));
             }
         }

@@ -4,19 +4,16 @@ use stormglass_sim::units::Between;
 
 use super::target::{check_target, check_time};
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{EventTriggerSpec, FaultSpec, Scenario};
+use crate::scenario::{EventTriggerSpec, Scenario, TriggerSpec};
 
-pub(super) fn check(
-    scenario: &Scenario,
-    fault: &FaultSpec,
-    on: &EventTriggerSpec,
-) -> Result<(), InvalidValue> {
+pub(super) fn check(scenario: &Scenario, on: &EventTriggerSpec) -> Result<(), InvalidValue> {
+    let when = TriggerSpec::On(on.clone());
     for (depth, on) in on.chain().enumerate() {
         let check_one = || {
             check_counts(on)?;
             on.check_conditions()?;
             if let Some(by) = &on.reporter {
-                check_target(scenario, &fault.when, by).map_err(|wrong| wrong.under("by"))?;
+                check_target(scenario, &when, by).map_err(|wrong| wrong.under("by"))?;
             }
             let since =
                 on.since.as_ref().map_or(Ok(()), |since| check_time(&scenario.phases, since));

@@ -77,6 +77,11 @@ impl Scenario {
              checkpoint.tolerated-failures",
         );
         rule(
+            self.tolerated_failures() == self.checkpoint.tolerated_failures,
+            "micro-batches that run one at a time, and no `partition-persist`",
+            "checkpoint.tolerated-failures",
+        );
+        rule(
             self.interval_during_backlog().is_some(),
             "`input.backlog` and periodic checkpoints",
             "checkpoint.interval-during-backlog",

@@ -7,8 +7,11 @@ use std::fmt;
 
 use stormglass_sim::hash::Mixer;
 
-/// A line of comment, then one row per seed.
+/// A line of comment, then one row per large job.
 const ARRAY: &str = include_str!("array.txt");
+
+/// A dimension and one of its alternatives, such as `("recovery", "changelog")`.
+pub type Feature = (&'static str, &'static str);
 
 pub fn hash(first: u64, second: u64) -> u64 {
     let mut mixer = Mixer::new();
@@ -78,7 +81,7 @@ impl ArrayRow {
     }
 
     /// Returns an empty row for a seed beyond the array.
-    pub(super) fn of_seed(seed: u64) -> ArrayRow {
+    pub fn of_seed(seed: u64) -> ArrayRow {
         let line = usize::try_from(seed).ok().and_then(|seed| ARRAY.lines().skip(1).nth(seed));
         ArrayRow::parse(line.unwrap_or_default())
     }

@@ -1,20 +1,24 @@
 //! Cluster dimensions that every generated job is combined with.
 //!
 //! Those of faults are in `faults`, `consensus` and `hard_cases`, and upgrades in `life`.
+//! `scales` has sizes and times, and `operations` the enumeration for tiny jobs.
 
 use stormglass_api::topology::Component;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::StateBackend;
+use stormglass_format::scenario::{RecoveryMechanism, StateBackend};
 
 use super::draft::{
     AT_LEAST_ONCE, ClusterOption, Draft, Feature, changes_job, components, options, slow_down,
 };
+use super::series::Series;
 use super::{connectors, keys};
 
 mod consensus;
 mod faults;
 mod hard_cases;
 pub(super) mod life;
+pub(super) mod operations;
+mod scales;
 
 /// A name, the alternatives, and the jobs to which they apply.
 type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) -> bool);
@@ -27,6 +31,9 @@ const ENGINE_CASE: &str = "hard case of the engine";
 const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[("recovery", RECOVERY, |_| true)],
     &[("group", connectors::GROUP, |draft| draft.sets("acking") && is_untimed(draft))],
+    &[("group of threads", connectors::THREAD_GROUP, |draft| {
+        may_restart(draft) && draft.scenario.is_some() && hard_cases::has_changelog(draft)
+    })],
     &[
         ("medium", connectors::MEDIUM, |draft| {
             !draft.sets("input.service")
@@ -45,6 +52,8 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         ("copy of a database", connectors::COPY, |draft| draft.has(("changes", "database"))),
     ],
     &[("state of sums", STATE_OF_SUMS, connectors::has_aggregating_sink)],
+    &[("batches in flight", IN_FLIGHT, has_batches)],
+    &[("writes of batches", BATCH_WRITES, has_batches)],
     &[("backend", BACKEND, |_| true), ("storage", STORAGE, |_| true)],
     &[
         ("flow", FLOW, |draft| !draft.sets("checkpoint.alignment")),
@@ -54,8 +63,12 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         ("zones", ZONES, |draft| !draft.sets("cluster.zones")),
         ("queries", QUERIES, |_| true),
     ],
+    &[("sizes", scales::SIZES, |draft| draft.is_tiny())],
     &[("thresholds", THRESHOLDS, |draft| is_calm(draft) && !changes_job(draft.overrides))],
-    &[("waits", WAITS, can_be_quiet)],
+    &[("waits", scales::WAITS, |draft| {
+        (is_calm(draft) || draft.turn.series == Series::DisturbedWaits) && scales::can_wait(draft)
+    })],
+    &[("aimed operations", operations::AIMED, |draft| draft.is_tiny() && !is_calm(draft))],
     &[
         (SERVICE_CASE, hard_cases::SERVICE_CASES, can_have_hard_case),
         (ENGINE_CASE, hard_cases::ENGINE_CASES, |draft| {
@@ -127,8 +140,10 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
         "checkpoint.interval = '<<300ms|1s>>'",
         "disk.sync = '<<200us|1ms|5ms>>'",
     ]);
+    // Their heartbeats are most of the cost of a wait.
+    let alone = if draft.is_tiny() { 10 } else { 3 };
     let coordinators =
-        draft.weighted("coordinators", &[("one", 3, 1), ("three", 4, 3), ("four", 1, 4)]);
+        draft.weighted("coordinators", &[("one", alone, 1), ("three", 4, 3), ("four", 1, 4)]);
     draft.set("cluster.coordinators", coordinators);
     for group in DIMENSIONS {
         life::check_if_required(draft)?;
@@ -153,8 +168,10 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
         faults::add(draft, |generator| generator.crash_a_service());
     }
     draw_keys(draft)?;
-    faults::add(draft, |generator| generator.interrupt_systems());
-    if may_restart(draft) {
+    if !draft.is_tiny() || draft.between(0, 3) == 0 {
+        faults::add(draft, |generator| generator.interrupt_systems());
+    }
+    if may_restart(draft) && !scales::waits(draft) {
         faults::add_lasting(draft);
     }
     draft.validate(draft.overrides)
@@ -164,23 +181,12 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if draft.weighted("declared keys", &[("none", 1, false), ("some", 7, true)]) {
         keys::draw(draft)?;
     }
-    // A burst of requests can wait for a slow network card longer than Cassandra's timeout.
-    let has_cassandra = draft.job.settings.values().any(|value| value.contains("'cassandra'"));
-    if has_cassandra && draft.sets("network.bandwidth") {
-        draft.remove_threshold(NO_SYMPTOMS);
-    }
-    if draft.fails_on_replays && replays_at_start(draft) {
-        for threshold in [NO_RESTARTS, NO_ABORTS, NO_SYMPTOMS] {
-            draft.remove_threshold(threshold);
-        }
+    scales::allow_skips(draft);
+    if draft.turn.series == Series::Operations {
+        // The operator would miss its steps.
+        draft.job.settings.remove("clock.drift");
     }
     draft.validate(draft.overrides)
-}
-
-/// Whether a topic of one partition can be read twice without a fault. When a second task joins an
-/// eager group, the first loses the partition, and its uncommitted records are read again.
-fn replays_at_start(draft: &Draft<'_>) -> bool {
-    draft.has(("group", "eager")) && draft.accepted().may_repeat_updates()
 }
 
 /// Draws all dimensions of a group. Returns `None` if the job is refused with them.
@@ -195,9 +201,6 @@ fn with_whole_group<'a>(draft: &Draft<'a>, group: &[ClusterDimension]) -> Option
     (is_unchanged || whole.validate(draft.overrides).is_ok()).then_some(whole)
 }
 
-const NO_RESTARTS: &str = "'restarts < 1'";
-const NO_ABORTS: &str = "'aborted-checkpoints < 1'";
-const NO_SYMPTOMS: &str = "'failure-symptoms < 1'";
 const TIMEOUT: &str = "acking.message-timeout = '3s'";
 const UNALIGNED: &str = "checkpoint.alignment = 'unaligned'";
 
@@ -205,7 +208,7 @@ const UNALIGNED: &str = "checkpoint.alignment = 'unaligned'";
 const RECOVERY: &[ClusterOption] = options! {
     "aligned", 7, "alignment-blocked": [],
     "concurrent", 3, "alignment-blocked":
-        ["checkpoint.max-concurrent = 3", "checkpoint.interval = '100ms'"],
+        ["checkpoint.max-concurrent = <<2|3>>", "checkpoint.interval = '100ms'"],
     "unaligned", 5, "in-flight-restored": [UNALIGNED],
     "interruptible timers", 2, "in-flight-persisted":
         [UNALIGNED, "checkpoint.interruptible-timers = true"],
@@ -232,12 +235,36 @@ const RECOVERY: &[ClusterOption] = options! {
         ["recovery = 'replay'", "replay.window = '<<2s|1h>>'", AT_LEAST_ONCE, TIMEOUT],
 };
 
+fn has_plain_spout(draft: &Draft<'_>) -> bool {
+    draft.has(("recovery", "plain micro-batches"))
+}
+
 const STATE_OF_SUMS: &[ClusterOption] = options! {
     "opaque", 2: [],
     "transactional", 6 if connectors::repeats_batches:
         ["micro-batches.spout = 'transactional'", "micro-batches.state = 'transactional'"],
+    "transactional behind a plain spout", 6 if has_plain_spout:
+        ["micro-batches.state = 'transactional'"],
     "plain", 1: ["micro-batches.state = 'plain'", AT_LEAST_ONCE],
 };
+
+fn has_batches(draft: &Draft<'_>) -> bool {
+    let recovery = draft.scenario.as_ref().map(|scenario| scenario.recovery);
+    recovery == Some(RecoveryMechanism::MicroBatches)
+}
+
+const IN_FLIGHT: &[ClusterOption] = options! {
+    "one", 1: [],
+    "several", 1, "next-batch-persisted":
+        ["checkpoint.max-concurrent = <<2|4>>", "checkpoint.interval = '<<50ms|150ms>>'"],
+};
+
+const BATCH_WRITES: &[ClusterOption] = options! {
+    "as they are", 1: [],
+    "partition persist", 3, "flush-not-awaited": ["micro-batches.partition-persist = true"],
+};
+
+const CACHE: &str = "state.cache = <<1|2|5>>";
 
 const BACKEND: &[ClusterOption] = options! {
     "file", 2: [],
@@ -245,11 +272,11 @@ const BACKEND: &[ClusterOption] = options! {
     "memory", 1: ["state.backend = 'memory'"],
     "log", 1, "local-state-taken": ["state.backend = 'log'"],
     "log with a cache", 1, "increment-taken":
-        ["state.backend = 'log'", "state.incremental = true", "state.cache = 2"],
+        ["state.backend = 'log'", "state.incremental = true", CACHE],
     "embedded", 1, "local-state-taken":
         ["state.backend = 'embedded'", "state.incremental = <<true|false>>"],
     "remote", 1, "files-merged": ["state.backend = 'remote'"],
-    "remote with a cache", 1, "rows-awaited": ["state.backend = 'remote'", "state.cache = 2"],
+    "remote with a cache", 1, "rows-awaited": ["state.backend = 'remote'", CACHE],
 };
 
 fn has_backend(draft: &Draft<'_>, backend: StateBackend) -> bool {
@@ -305,7 +332,7 @@ const STORAGE: &[ClusterOption] = options! {
 const FLOW: &[ClusterOption] = options! {
     "as it is", 3: [],
     "backpressure", 3, "credit-exhausted":
-        ["flow.batch = 2", "flow.credits = <<2|4|16>>"] => slow_down,
+        ["flow.batch = <<1|2>>", "flow.credits = <<2|4|16>>"] => slow_down,
     "slow network", 1, "alignment-blocked": ["network.latency = '1ms..40ms'"],
     "thin links", 1, "backlog-overtaken":
         ["network.send-buffer = '4KiB'", "network.worker-bandwidth = '200kB/s'"],
@@ -317,7 +344,8 @@ const FLOW: &[ClusterOption] = options! {
 /// Barriers overtake only tuples that wait.
 const CONGESTION: &[ClusterOption] = options! {
     "none", 1: [],
-    "slow bolts", 1, "barrier-overtook-data": ["flow.batch = 2", "flow.credits = 4"] => slow_down,
+    "slow bolts", 1, "barrier-overtook-data":
+        ["flow.batch = <<1|2|3>>", "flow.credits = <<3|4>>"] => slow_down,
     "slow credits", 3, "barrier-overtook-data":
         ["flow.batch = 1", "flow.credits = <<1|2>>", "network.latency = '5ms..30ms'"],
 };
@@ -399,40 +427,8 @@ fn load_first_components(draft: &mut Draft<'_>) {
 }
 
 fn forbid_failures(draft: &mut Draft<'_>) {
-    draft.add("thresholds", NO_RESTARTS);
-    draft.add("thresholds", NO_ABORTS);
-    // An upstream job can have faults.
-    if !draft.sets("input.topic") {
-        draft.add("thresholds", NO_SYMPTOMS);
-    }
-}
-
-/// A quiet job outlasts the five minutes after which a run skips time.
-const WAITS: &[ClusterOption] = options! {
-    "busy", 3: [],
-    "quiet", 1: [] => spread_records,
-};
-
-const RECORD_COUNT: &str = ".generator.limit";
-
-/// Whether a calm job has drawn its own topics, and has little to do between their records.
-fn can_be_quiet(draft: &Draft<'_>) -> bool {
-    is_calm(draft)
-        && !draft.has(("job", "shipped"))
-        && !draft.has(("recovery", "concurrent"))
-        && draft.job.settings.keys().any(|key| key.ends_with(RECORD_COUNT))
-        && !["queries", "topology.cpu", "expected-rows"].iter().any(|key| draft.sets(key))
-}
-
-fn spread_records(draft: &mut Draft<'_>) {
-    let keys = Vec::from_iter(draft.job.settings.keys().cloned());
-    for topic in keys.iter().filter_map(|key| key.strip_suffix(RECORD_COUNT)) {
-        draft.set(&format!("{topic}{RECORD_COUNT}"), 16);
-        draft.set(&format!("{topic}.rate"), "'140/h'");
-    }
-    // Sources then become idle in the middle of a wait.
-    if let Some(components) = draft.job.settings.get_mut("topology.settings.components") {
-        *components = components.replace("by = 'idle'", "by = 'long-idle'");
+    for metric in ["restarts", "aborted-checkpoints", "failure-symptoms"] {
+        draft.add("thresholds", &format!("'{metric} < 1'"));
     }
 }
 
@@ -513,7 +509,25 @@ const OPERATION: &[ClusterOption] = options! {
     ],
     "upgrade", 2 if has_no_operation: [] => upgrade,
     "rescale", 2: [] => rescale,
+    "rescale while running", 3, "one-state-per-executor" if has_no_checkpoints:
+        [SHORT_WAIT] => rescale_executors,
 };
+
+fn has_no_checkpoints(draft: &Draft<'_>) -> bool {
+    !draft.accepted().recovery.takes_checkpoints()
+}
+
+/// Draws the executors of each component for the start, and again for a rebalance.
+fn rescale_executors(draft: &mut Draft<'_>) {
+    let topology = draft.topology.clone().expect("the job is validated");
+    let mut keys = draft.expand("at = '20%..70%'<<||, rebalance.workers = 2>>");
+    for Component { name, parallelism, .. } in topology.components() {
+        let [before, after] = [(); 2].map(|()| draft.between(1, (*parallelism).into()));
+        draft.set(&format!("topology.executors.{name}"), before);
+        keys += &format!(", rebalance.executors.{name} = {after}");
+    }
+    draft.add("operation", &format!("{{ {keys} }}"));
+}
 
 fn use_one_executor(draft: &mut Draft<'_>) {
     let all = components(draft, |_| true);
@@ -554,6 +568,8 @@ fn upgrade(draft: &mut Draft<'_>) {
 
 const OTHER_JOBS: &[ClusterOption] = options! {
     "none", 11: [],
+    "shared table", 4, "last-locks-kept" if connectors::can_share_table:
+        [] => connectors::share_table,
     "submitted", 1, "other-workers-killed": [
         "submit += { scenario = 'word-count', at = '5%..40%', settings = [ \
          'recovery=<<checkpoints|micro-batches|changelog>>', 'input.words.count=90', \

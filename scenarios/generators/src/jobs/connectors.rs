@@ -22,11 +22,26 @@ pub(super) const GROUP: &[ClusterOption] = options! {
         [EVENTS, KAFKA, NODES, SESSION, "services.events.group.protocol = 'consumer'"],
 };
 
+pub(super) const THREAD_GROUP: &[ClusterOption] = options! {
+    "none", 3: [],
+    "short sessions", 1, "zombie-refused": [EVENTS, KAFKA, NODES, SESSION],
+    "short polls", 2, "lost-task-keeps-state":
+        [EVENTS, KAFKA, NODES, "services.events.group.max-poll-interval = '1s'"],
+};
+
+fn has_short_polls(draft: &Draft<'_>) -> bool {
+    draft.has(("group of threads", "short polls"))
+}
+
 /// The pause is longer than a session, and usually too short to replace the worker.
 pub(super) const STALE_MEMBERS: &[ClusterOption] = options! {
     "none", 1: [],
     "paused", 4, "partitions-lost":
         ["fault += { at = '20%..60%', times = 2, pause = { who = 'worker', for = '2100ms..3s' } }"],
+    "paused within a poll", 15, "partitions-lost" if has_short_polls: [
+        "fault += { on = { event = 'executed', since = 'storm', nth = '1..30' }, times = 3, \
+         pause = { who = 'it', for = '1100ms..1700ms' } }",
+    ],
 };
 
 pub(super) const MEDIUM: &[ClusterOption] = options! {
@@ -145,6 +160,8 @@ pub(super) const SINK: &[ClusterOption] = options! {
 };
 
 const TOPICS: &str = "{ kind = 'kafka'<<|, partitions = 1|, partitions = 3>>, nodes = <<1|3>> }";
+const BROKERS: &str = "{ kind = 'kafka'<<|, partitions = 2|, partitions = 5>>, nodes = <<2|3|3>> }";
+const REPEATING_BROKERS: &str = "{ kind = 'kafka', nodes = 3, idempotence = false }";
 const POSTGRES: &str = "{ kind = 'postgres' }";
 const FILES: &str =
     "{ kind = 'file-sink', roll-size = '<<60B|300B|1MB>>', roll-interval = '<<0s|1s|4s>>' }";
@@ -162,10 +179,17 @@ const RABBITMQ_AS_RECEIVER: &[&str] = &[
 pub(super) const SINK_SERVICE: &[ClusterOption] = options! {
     "receiver", 3: [],
     "kafka", 3, "commit-recovered" if can_move: [] => |draft| write_to(draft, &[TOPICS]),
+    "several brokers", 2, "retry-appended-again" if can_move:
+        [] => |draft| write_to(draft, &[BROKERS]),
+    "no idempotence", 2, "partition-taken-over" if permits_repeats:
+        [] => |draft| write_to(draft, &[REPEATING_BROKERS]),
     "postgres", 2, "prepared-forgotten" if can_move:
         [] => |draft| write_to_either(draft, POSTGRES, &["services.receiver.kind = 'postgres'"]),
     "files", 3, "part-not-truncated" if fits_files: [] => |draft| write_to(draft, &[FILES]),
     "table format", 4 if fits_table_format: [] => |draft| write_to(draft, &[TABLE_FORMAT]),
+    "merged table", 4, "deletes-not-merged" if fits_cassandra:
+        [] => |draft| write_to(draft, &[TABLE_FORMAT]),
+    "upserts in transactions", 5, "files-merged-backwards" if fits_table_format: [] => upsert,
     "cassandra", 5, "hint-stamped-anew" if fits_cassandra:
         [] => |draft| write_to_either(draft, CASSANDRA, CASSANDRA_AS_TABLE),
     "rabbitmq", 5, "published-again" if fits_rabbitmq: [] => |draft| {
@@ -192,6 +216,11 @@ fn fits_cassandra(draft: &Draft<'_>) -> bool {
     can_move(draft) && draft.has(("sink", "idempotent"))
 }
 
+fn permits_repeats(draft: &Draft<'_>) -> bool {
+    let guarantee = draft.job.settings.get("guarantee");
+    fits_rabbitmq(draft) && guarantee.is_some_and(|name| name.contains("at-least-once"))
+}
+
 fn fits_rabbitmq(draft: &Draft<'_>) -> bool {
     can_move(draft) && draft.has(("sink", "plain"))
 }
@@ -215,6 +244,18 @@ fn write_to_either(draft: &mut Draft<'_>, service: &str, as_default: &[&str]) {
         0 => write_to(draft, &[service]),
         _ => draft.set_all(as_default),
     }
+}
+
+/// Makes the sinks upsert that have a key. The plan of a query finds one.
+fn upsert(draft: &mut Draft<'_>) {
+    write_to(draft, &[TABLE_FORMAT, TABLE_FORMAT, POSTGRES]);
+    let mut keyed = components(draft, |component| {
+        component.is_sink() && component.inputs.iter().all(|input| !input.key.is_empty())
+    });
+    if keyed.is_empty() {
+        keyed = sinks(draft);
+    }
+    draft.set("topology.upserts", format!("['{}']", keyed.join("', '")));
 }
 
 fn write_to_any(draft: &mut Draft<'_>) {
@@ -289,5 +330,35 @@ fn has_integer_results(draft: &Draft<'_>) -> bool {
     } else {
         let others = ["card-fraud", "machine-load", "strict-words"];
         !others.iter().any(|name| draft.has(("shipped topology", name)))
+    }
+}
+
+/// Returns the name and the kind of a service of the job that has tables with locks.
+fn locking_service(draft: &Draft<'_>) -> Option<(String, &'static str)> {
+    let mut services = draft.topology.iter().flat_map(|topology| topology.services());
+    let service = services.find(|service| ["postgres", "table-format"].contains(&service.kind))?;
+    Some((service.name.to_string(), service.kind))
+}
+
+/// A job with prepared upserts would rightly block the others for ever if it were killed.
+pub(super) fn can_share_table(draft: &Draft<'_>) -> bool {
+    locking_service(draft).is_some() && !draft.sets("topology.upserts")
+}
+
+/// Submits two jobs that write the same rows in a service of the job.
+pub(super) fn share_table(draft: &mut Draft<'_>) {
+    let Some((name, kind)) = locking_service(draft) else { return };
+    // Only a database answers the look-ups of `known-words`.
+    let second = match kind {
+        "postgres" => format!("={{ name = \"known-words\", services.known = \"{name}\" }}"),
+        _ => ".sinks.publish=idempotent".to_string(),
+    };
+    for sink in [".upserts=[\"publish\"]", &second] {
+        draft.set_all(&[&format!(
+            "submit += {{ scenario = 'word-count', at = '10%..20%', settings = ['topology{sink}', \
+             'services.{name}.kind={kind}', 'topology.services.publish={name}', \
+             'input={{ rate = \"20/s\", words = {{ count = 80, vocabulary = 9 }} }}', \
+             'checkpoint.interval=<<300ms|1s>>', 'cluster.heartbeat-interval=200ms'] }}"
+        )]);
     }
 }

@@ -11,12 +11,11 @@ use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_topologies::Registry;
 
+pub use super::choice::Feature;
 use super::choice::{Offer, OfferKind, hash};
+use super::series::{Series, Turn};
 
 pub(super) const NO_ERRORS: &str = "'errors < 1'";
-
-/// A dimension and one of its alternatives, such as `("recovery", "changelog")`.
-pub type Feature = (&'static str, &'static str);
 
 /// The name of an alternative, its weight, and its value.
 pub(super) type Weighted<T> = (&'static str, u64, T);
@@ -66,6 +65,7 @@ impl GeneratedJob {
 #[derive(Clone)]
 pub(super) struct Draft<'a> {
     pub(super) job: GeneratedJob,
+    pub(super) turn: Turn,
     /// For draws without a name. Each named choice starts a new stream.
     pub(super) random: RandomStream,
     /// Hash of the seed and the number of the attempt.
@@ -83,8 +83,6 @@ pub(super) struct Draft<'a> {
     /// Whether a replay writes the same keys to each sink, whatever the order of its records. Only
     /// then is an idempotent sink exactly-once.
     pub(super) repeats_keys: bool,
-    /// Whether an operator must fail if it gets a record twice.
-    pub(super) fails_on_replays: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -92,7 +90,8 @@ pub(super) struct ClusterOption {
     pub(super) name: &'static str,
     pub(super) weight: u64,
     /// The hard case that it stands for, unless it is empty: the name of a rare situation, of a
-    /// planted bug whose code is reached, or of a fault or its trigger that takes effect.
+    /// planted bug whose code is reached, or of a fault or its trigger that takes effect; or
+    /// `time-skipped`.
     pub(super) probe: &'static str,
     /// Whether it is correct for the job, as far as validation cannot tell.
     pub(super) fits: fn(&Draft<'_>) -> bool,
@@ -108,6 +107,21 @@ impl ClusterOption {
 }
 
 impl Draft<'_> {
+    pub(super) fn is_tiny(&self) -> bool {
+        self.turn.series != Series::Large
+    }
+
+    /// Changes the settings, unless the job is then refused. Returns whether it is accepted.
+    pub(super) fn try_change(&mut self, change: impl FnOnce(&mut Self)) -> bool {
+        let before = self.job.settings.clone();
+        change(self);
+        let is_accepted = self.validate(self.overrides).is_ok();
+        if !is_accepted {
+            self.job.settings = before;
+        }
+        is_accepted
+    }
+
     pub(super) fn set(&mut self, key: &str, value: impl ToString) {
         self.job.settings.insert(key.to_string(), value.to_string());
     }
@@ -271,20 +285,6 @@ impl Draft<'_> {
                 |option: &ClusterOption| agrees(option) == Some(true) && !option.has_faults();
             agrees(option).unwrap_or_else(|| !all.iter().any(is_forced))
         })
-    }
-
-    /// Drops the claim that no task fails, if a legal replay makes the job fail.
-    pub(super) fn allow_errors_of_replays(&mut self) -> Result<(), Diagnostic> {
-        if self.fails_on_replays && self.job.scenario(self.overrides)?.may_repeat_updates() {
-            self.remove_threshold(NO_ERRORS);
-        }
-        Ok(())
-    }
-
-    pub(super) fn remove_threshold(&mut self, threshold: &str) {
-        if let Some(thresholds) = self.job.settings.get_mut("thresholds") {
-            *thresholds = thresholds.replace(&format!("    {threshold},\n"), "");
-        }
     }
 
     /// Returns the allowed alternatives, and records them as offered.

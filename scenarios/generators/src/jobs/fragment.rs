@@ -30,7 +30,6 @@ pub(super) enum Property {
     StreamingOnly,
     Function,
     LocalTime,
-    FailsOnReplays,
     SkipsOffsets,
 }
 

@@ -38,27 +38,23 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     let job = JobKeys { stated, with_defaults: scenario.write() };
     let mut keys = job.open_keys(&DECLARATIONS, &job.with_defaults, "");
     keys.retain(|key| draft.between(1, key.odds) == 1);
-    if try_keys(draft, &keys, stated).is_err() {
+    if !try_keys(draft, &keys, stated) {
         for key in keys.chunks(1) {
-            _ = try_keys(draft, key, stated);
+            try_keys(draft, key, stated);
         }
     }
     Ok(())
 }
 
 /// Draws a value for each key. Leaves the job as it was if it is refused with them.
-fn try_keys(draft: &mut Draft<'_>, keys: &[OpenKey], stated: &TreeNode) -> Result<(), Diagnostic> {
-    let before = draft.job.settings.clone();
-    for key in keys {
-        unfold_tables(draft, &key.path, stated);
-        let value = draft.pick(key.values);
-        draft.set(&key.path, value);
-    }
-    let result = draft.validate(draft.overrides);
-    if result.is_err() {
-        draft.job.settings = before;
-    }
-    result
+fn try_keys(draft: &mut Draft<'_>, keys: &[OpenKey], stated: &TreeNode) -> bool {
+    draft.try_change(|draft| {
+        for key in keys {
+            unfold_tables(draft, &key.path, stated);
+            let value = draft.pick(key.values);
+            draft.set(&key.path, value);
+        }
+    })
 }
 
 /// Replaces each inline table on a path by its keys, because TOML cannot add to an inline table.

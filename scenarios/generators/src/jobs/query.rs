@@ -76,7 +76,7 @@ pub(super) struct Script {
     pub(super) statements: Vec<String>,
     sources: Vec<QuerySource>,
     /// Names of the sources that no view reads yet.
-    unread: Vec<String>,
+    pub(super) unread: Vec<String>,
 }
 
 impl Script {
@@ -139,6 +139,49 @@ impl Script {
     }
 }
 
+/// Marks a consumer that writes to a table with the key `k`.
+const UPSERTS: &str = "upserts";
+
+impl Script {
+    /// Puts the producers with the number of the job before each consumer. Returns the view of each
+    /// result, and whether its sink needs a key.
+    pub(super) fn enumerate_views(&mut self, draft: &mut Draft<'_>) -> Vec<(String, bool)> {
+        // The rows of these tables change often, and several keys share a value.
+        let changing = ["a", "b"].map(|table| {
+            self.view(&format!(
+                "SELECT v AS k, CAST(COUNT(*) % 4 AS INT) AS v FROM {table} GROUP BY v"
+            ))
+        });
+        let mut views = self.pair(draft, &["producer", UPDATING], changing, "consumer");
+        let events = ["a", "a"].map(String::from);
+        views.extend(self.pair(draft, &[TIMED], events, "consumer of time"));
+        views
+    }
+
+    fn pair(
+        &mut self,
+        draft: &mut Draft<'_>,
+        rules: &[&'static str],
+        [first, second]: [String; 2],
+        consumers: &str,
+    ) -> Vec<(String, bool)> {
+        let producers = producers(rules);
+        let at = (draft.turn.number % producers.len() as u64) as usize;
+        let producer = draft.alternative("producer", &producers[at..=at]);
+        let views = GRAMMAR.alternatives(consumers).iter().map(|consumer| {
+            let rows = fill(draft, producer.text).replace("{x}", &first).replace("{y}", &second);
+            let query = fill(draft, consumer.text).replace("{r}", &self.view(&rows));
+            (self.view(&query), consumer.property == UPSERTS)
+        });
+        views.collect()
+    }
+}
+
+fn producers(rules: &[&str]) -> Vec<Production<'static>> {
+    let all = rules.iter().flat_map(|rule| GRAMMAR.alternatives(rule));
+    all.filter(|producer| producer.property != INFLATES).copied().collect()
+}
+
 /// Draws a query over the topics of its scenario.
 pub(super) fn draw(draft: &mut Draft<'_>) {
     let mut script = Script::default();
@@ -191,4 +234,12 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     }
     draft.set("topology.name", "'query'");
     draft.set("topology.sql", format!("\"\"\"\n{}\n{query}\n\"\"\"", script.statements.join("\n")));
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_jobs_of_a_thousand_seeds_suffice_for_all_producers() {
+        assert!(super::producers(&["producer", super::UPDATING]).len() <= 80);
+    }
 }

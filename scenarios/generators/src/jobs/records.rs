@@ -1,7 +1,11 @@
 //! Draws the topics of generated topologies, queries and scripts.
 
 use super::draft::{Draft, Weighted};
+use super::series::Series;
 
+pub(super) const RECORD_COUNT: &str = ".generator.limit";
+/// Duration of the input of a tiny job that does not wait.
+const TINY_SECONDS: u64 = 15;
 const TOPICS: [&str; 3] = ["input", "second", "third"];
 /// The generators of events in CSV.
 const ORDERS: [Weighted<&str>; 4] = [
@@ -37,6 +41,11 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Vec<&'static str> {
     sources.to_vec()
 }
 
+pub(super) fn set_size(draft: &mut Draft<'_>, key: &str, records: u64, seconds: u64) {
+    draft.set(&format!("{key}{RECORD_COUNT}"), records);
+    draft.set(&format!("{key}.rate"), format!("'{}/h'", records * 3_600 / seconds));
+}
+
 /// Draws the size and the partitions of the topic under `key`. Without a `generator` it has events
 /// in CSV, whose nulls need `'csv.null-literal' = ''` in a table with that format.
 pub(super) fn draw_topic(draft: &mut Draft<'_>, key: &str, generator: Option<&str>) {
@@ -52,6 +61,12 @@ pub(super) fn draw_topic(draft: &mut Draft<'_>, key: &str, generator: Option<&st
     draft.set(&format!("{key}.generator.limit"), records);
     draft.set(&format!("{key}.rate"), format!("'{}/s'", records / seconds));
     draft.set(&format!("{key}.partitions"), partitions);
+    if draft.turn.series == Series::Operations {
+        let records = *draft.pick(&[3, 15, 40, 90]);
+        set_size(draft, key, records, TINY_SECONDS);
+    } else if draft.is_tiny() {
+        set_size(draft, key, 45, 3);
+    }
     let spreads =
         [("even", 6, None), ("skewed", 1, Some("[4, 1, 2]")), ("empty", 1, Some("[1, 0]"))];
     if !is_sequence && let Some(shares) = draft.weighted("partitions", &spreads) {

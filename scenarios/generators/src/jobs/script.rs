@@ -15,6 +15,7 @@ use super::draft::{Draft, Weighted};
 use super::fragment::{Fragment, Property};
 use super::query::{QuerySource, Script, fill};
 use super::records;
+use super::series::Series;
 
 mod inserts;
 mod plan_rules;
@@ -32,6 +33,10 @@ struct InsertKind {
 }
 
 const OF_A_VIEW: InsertKind = InsertKind { dimension: "result", queries: PLAIN, sinks: &[SINKS] };
+const OF_A_RESULT: InsertKind =
+    InsertKind { dimension: "result", queries: RESULTS, sinks: &[SINKS, KEYED_SINKS] };
+const OF_ARRIVALS: InsertKind =
+    InsertKind { dimension: "order of arrival", queries: ARRIVALS, sinks: &[SINKS, KEYED_SINKS] };
 
 const INSERTS: &[InsertKind] = &[
     OF_A_VIEW,
@@ -39,11 +44,12 @@ const INSERTS: &[InsertKind] = &[
     OF_A_VIEW,
     OF_A_VIEW,
     InsertKind { dimension: "result with a key", queries: UNIQUE, sinks: &[KEYED_SINKS] },
-    InsertKind { dimension: "result", queries: RESULTS, sinks: &[SINKS, KEYED_SINKS] },
-    InsertKind { dimension: "order of arrival", queries: ARRIVALS, sinks: &[SINKS, KEYED_SINKS] },
+    OF_A_RESULT,
+    OF_ARRIVALS,
 ];
 
-/// Draws a script with two sources, seven queries, and recorded jobs.
+/// Draws a script with two sources, seven queries, and recorded jobs. A tiny one has two queries,
+/// or the pairs of its number.
 pub(super) fn draw(draft: &mut Draft<'_>) {
     records::draw_times(draft);
     let mut writer = ScriptWriter { draft, script: Script::default(), drawn: Vec::new() };
@@ -54,10 +60,22 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     writer.add_source("a", &kinds[..1]);
     writer.add_source("b", &kinds);
     // Recorded jobs run without the settings.
-    writer.script.statements.extend(recordings::draw(writer.draft));
+    if !writer.draft.is_tiny() {
+        writer.script.statements.extend(recordings::draw(writer.draft));
+    }
     writer.script.statements.extend(settings);
-    let inserts = (1..).zip(INSERTS).map(|(at, kind)| writer.insert(&format!("s{at}"), kind));
-    let inserts = Vec::from_iter(inserts).join("\n");
+    let mut inserts = match writer.draft.turn.series {
+        Series::Large => writer.inserts(INSERTS),
+        Series::Plans => {
+            let views = writer.script.enumerate_views(writer.draft);
+            views.iter().map(|(view, has_key)| writer.copy(view, *has_key)).collect()
+        }
+        _ => writer.inserts(&[OF_A_RESULT, OF_ARRIVALS]),
+    };
+    // Every topic needs a reader.
+    for source in std::mem::take(&mut writer.script.unread) {
+        inserts += &writer.copy(&source, false);
+    }
     writer.add_tables_of(&inserts);
     writer.script.statements.push(inserts);
     writer.finish();
@@ -125,6 +143,19 @@ impl ScriptWriter<'_, '_> {
         self.script.add_source(QuerySource { name, has_updates: fragments == CHANGES });
     }
 
+    fn inserts(&mut self, kinds: &[InsertKind]) -> String {
+        let inserts = (1..).zip(kinds).map(|(at, kind)| self.insert(&format!("s{at}"), kind));
+        Vec::from_iter(inserts).join("\n")
+    }
+
+    /// Declares a sink for the rows of a view. Returns the `INSERT`.
+    fn copy(&mut self, view: &str, has_key: bool) -> String {
+        let sink = self.text("sink table", if has_key { KEYED_SINKS } else { &SINKS[..1] });
+        self.script.statements.push(format!("CREATE TABLE of_{view} (k INT, v INT{sink});"));
+        let conflict = if has_key { " ON CONFLICT DO DEDUPLICATE" } else { "" };
+        format!("\nINSERT INTO of_{view} SELECT k, v, 'x' FROM {view}{conflict};")
+    }
+
     /// Declares a sink and the views of its query. Returns the `INSERT`.
     fn insert(&mut self, name: &str, kind: &InsertKind) -> String {
         let sinks = *self.draft.pick(kind.sinks);
@@ -163,13 +194,17 @@ impl ScriptWriter<'_, '_> {
             match table.generator {
                 _ if table.property == Property::Function => {}
                 "" => self.draft.set(&key, GENERATED_ROWS),
+                generator if self.draft.is_tiny() => {
+                    records::draw_topic(self.draft, &key, Some(generator));
+                    self.draft.set(&format!("{key}.partitions"), 1);
+                    self.draft.job.settings.remove(&format!("{key}.shares"));
+                }
                 generator => self.draft.set(&key, topic(generator)),
             }
         }
     }
 
     fn finish(mut self) {
-        self.draft.fails_on_replays = self.has(Property::FailsOnReplays);
         let mut hazards = BTreeSet::from_iter(self.drawn.iter().map(|fragment| fragment.hazard));
         hazards.remove("");
         // The job tests our engine, which runs more than Flink does.

@@ -214,6 +214,12 @@ const WRITERS: &[(&str, u64, &str)] = &[
     ("with crashes", 2, "'checkpoint.interval=1s'"),
     ("with a changelog", 1, "'recovery=changelog'"),
     ("with a named kafka", 1, "'services.bus.kind=kafka', 'topology.services.publish=bus'"),
+    (
+        "with three brokers",
+        1,
+        "'services.bus.kind=kafka', 'services.bus.nodes=3', 'topology.services.publish=bus', \
+         \"fault=[{ at='storm', times=2, crash={ who='bus', down='1s..4s' } }]\"",
+    ),
 ];
 
 pub(super) fn draw(draft: &mut Draft<'_>) {

@@ -246,12 +246,13 @@ impl GraphDraft {
     }
 }
 
-/// Draws a topology with three to ten operators.
+/// Draws a topology with three to ten operators, or up to three if it is tiny.
 pub(super) fn draw(draft: &mut Draft<'_>) {
     let mut graph = GraphDraft::default();
     let family = draft.weighted("operators", FAMILIES);
     graph.add_spouts(draft, family);
-    let names = (1..=draft.between(3, 10)).map(|number| format!("b{number}"));
+    let count = if draft.is_tiny() { draft.between(1, 3) } else { draft.between(3, 10) };
+    let names = (1..=count).map(|number| format!("b{number}"));
     let operators = Vec::from_iter(names.map(|name| graph.add_operator(draft, &name, family)));
     graph.add_sinks(draft);
     draft.repeats_keys = operators.iter().all(|operator| operator.has(PURE));

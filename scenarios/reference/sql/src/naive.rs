@@ -102,6 +102,8 @@ impl SinkQuery {
     fn evaluate(&self, inputs: Inputs<'_>) -> Result<Meaning, NoMeaning> {
         let mut database = Database::new(&self.tables, inputs, self.clock);
         database.watermark = self.gaps.watermark;
+        let mut starts = self.tables.iter().filter(|table| table.description.is_internal);
+        database.lacks_literals = starts.any(|table| self.gaps.removed.contains_key(&table.name));
         database.event_time_calls = &self.event_time_calls;
         let mut lines = Vec::new();
         for insert in &self.inserts {

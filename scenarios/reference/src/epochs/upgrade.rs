@@ -30,6 +30,20 @@ impl Oracle {
         outside
     }
 
+    /// Whether a changed query has restored the state and the tables that it would have computed
+    /// itself. Its twin is then the new query on the whole input.
+    pub fn has_own_state(&self) -> bool {
+        let topology = &self.dataflow.topology;
+        let is_plain = |it: &Component| {
+            !it.is_hosted() && it.timing.timer_slot.is_none() && it.operator_cells.is_empty()
+        };
+        if self.is_disabled || !topology.is_sql() || !topology.components().iter().all(is_plain) {
+            return false;
+        }
+        let twin = ReorderedEvaluator::new(&self.dataflow).with_sinks();
+        twin.leads_to(&self.log, &self.max_offsets(), &self.states, &self.results)
+    }
+
     /// Lets the evaluation in another order begin here, because no input leads to this state.
     pub fn start_twin(&mut self) {
         let mut states = self.states.clone();
@@ -76,6 +90,7 @@ impl Oracle {
             let Some(old) = old else { continue };
             let (from, to) = (usize::from(old.id.0), usize::from(component.id.0));
             new.positions[to].clone_from(&self.positions[from]);
+            new.results[to].clone_from(&self.results[from]);
             new.removed[to].clone_from(&self.removed[from]);
             new.spout_watermarks[to].clone_from(&self.spout_watermarks[from]);
             let (state, saved) = (&mut new.states[to], &self.states[from]);

@@ -81,7 +81,10 @@ impl Checker for ScheduleChecker {
     fn new(run: &RunDescription) -> Self {
         ScheduleChecker {
             has_barriers: run.scenario.recovery.takes_checkpoints(),
-            settings: run.scenario.checkpoint,
+            settings: CheckpointSettings {
+                tolerated_failures: run.scenario.tolerated_failures(),
+                ..run.scenario.checkpoint
+            },
             off_for: run.scenario.checkpoint.are_off().then(|| records::duration(&run.log)),
             clocks: ClockRates::new(run),
             leader: ServingLeader::default(),

@@ -27,7 +27,7 @@ impl Checker for ToleranceChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Tolerance];
 
     fn new(run: &RunDescription) -> Self {
-        let tolerated = run.scenario.checkpoint.tolerated_failures;
+        let tolerated = run.scenario.tolerated_failures();
         ToleranceChecker { tolerated, kinds: SortedMap::new(), failed: SortedSet::new() }
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use stormglass_api::ids::ServiceId;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::connector::{BoundConnector, ServiceChecker};
+use stormglass_connectors::postgres::checker::{SharedTableChecker, SharedTableReport};
 use stormglass_format::budget::Name;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText};
@@ -21,6 +22,8 @@ use crate::checkers::succession::Succession;
 pub(crate) struct ServiceRules {
     topology: Arc<Topology>,
     addresses: ServiceAddresses,
+    /// That of the first job gets the reports about all jobs.
+    shared: SharedTableChecker,
     checkers: Vec<(ServiceId, Name, Box<dyn ServiceChecker>)>,
 }
 
@@ -34,6 +37,10 @@ fn record(result: Result<(), String>, service: &Name, findings: &mut Findings) {
 impl ServiceRules {
     /// Passes an observation or a detail to the checkers, except those of other services.
     pub(crate) fn on_report(&mut self, node: NodeId, report: &dyn Any, findings: &mut Findings) {
+        if let Some(report) = report.downcast_ref::<SharedTableReport>() {
+            let service = Name(report.service.to_string());
+            return record(self.shared.on_report(node, report), &service, findings);
+        }
         for (service, name, checker) in &mut self.checkers {
             if self.addresses.service_of(node).is_none_or(|reporter| reporter == *service) {
                 record(checker.on_report(findings.now, node, report), name, findings);
@@ -53,6 +60,7 @@ impl Checker for ServiceRules {
             Some((id, Name(service.name.to_string()), service.connector().checker(topology, id)?))
         });
         ServiceRules {
+            shared: SharedTableChecker::default(),
             topology: Arc::clone(topology),
             addresses: run.services.clone(),
             checkers: checkers.collect(),
@@ -60,6 +68,7 @@ impl Checker for ServiceRules {
     }
 
     fn succeed(&mut self, old: Self, _: &Succession) {
+        self.shared = old.shared;
         for (_, name, mut checker) in old.checkers {
             if let Some((.., own)) = self.checkers.iter_mut().find(|(_, other, _)| *other == name) {
                 checker.on_deployment(&self.topology);

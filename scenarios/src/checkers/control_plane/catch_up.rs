@@ -1,9 +1,6 @@
 //! Verifies that a coordinator that lacks committed entries advances while all coordinators are
 //! voters, in calm time (`available`). A majority hides a member that never catches up, until
 //! the next failure.
-//!
-//! Does not verify: clusters whose links lose packets or limit the transfer of a snapshot. They are
-//! promised no time.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::quiet::QuietSkip;
@@ -18,10 +15,13 @@ use crate::checkers::checker::{
     Checker, ClusterSnapshot, Frequent, MembershipSize, RunDescription,
 };
 
+const SMALL_MESSAGE_BYTES: u64 = 8 << 10;
+const SNAPSHOT_BYTES: u64 = 512 << 10;
+
 #[derive(Clone, Debug)]
 pub(crate) struct CatchUpChecker {
-    /// Longest time without progress; `None` if the network or the disks allow no such limit.
-    limit: Option<Span>,
+    /// Longest time without progress.
+    limit: Span,
     committed: Index,
     /// For each coordinator: its commit index, and when it last advanced or lacked nothing.
     replicas: Vec<(NodeId, Index, Instant)>,
@@ -33,15 +33,14 @@ impl Checker for CatchUpChecker {
 
     fn new(run: &RunDescription) -> Self {
         let scenario = &*run.scenario;
+        // A snapshot takes a round trip for each window, and shows no progress until its end.
+        let windows = SNAPSHOT_BYTES / scenario.raft.inflight.0.max(scenario.raft.chunk.0);
+        let steps = 50 + 2 * windows;
         let limit =
-            Span::secs(1) + scenario.raft.election_timeout.max * 3 + step_time(scenario) * 50;
+            Span::secs(1) + scenario.raft.election_timeout.max * 3 + step_time(scenario) * steps;
         let replicas =
             run.coordinators.iter().map(|node| (*node, Index(0), Instant::ZERO)).collect();
-        CatchUpChecker {
-            limit: is_unhindered(scenario).then_some(limit),
-            committed: Index(0),
-            replicas,
-        }
+        CatchUpChecker { limit, committed: Index(0), replicas }
     }
 
     fn on_skip(&mut self, skip: QuietSkip) {
@@ -76,7 +75,6 @@ impl Checker for CatchUpChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let Some(limit) = self.limit else { return };
         // Each replica must count all as voters, with no change of the membership in progress.
         let full = MembershipSize { voters: self.replicas.len() as u16, joint: false };
         let agreeing = snapshot.memberships.iter().filter(|(_, membership)| *membership == full);
@@ -88,7 +86,7 @@ impl Checker for CatchUpChecker {
                 self.committed.0 - commit_index.0,
                 snapshot.now.since(since.max(snapshot.calm_since)),
             );
-            if entries > 0 && waited > limit {
+            if entries > 0 && waited > self.limit {
                 let finding = ClusterFinding::CoordinatorLags { entries, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(node), []);
             }
@@ -96,15 +94,9 @@ impl Checker for CatchUpChecker {
     }
 }
 
-/// Whether Raft's messages are neither lost nor held up by a limit.
-pub(super) fn is_unhindered(Scenario { raft, network, disk, .. }: &Scenario) -> bool {
-    network.loss.0 == 0
-        && network.bandwidth.is_none()
-        && raft.inflight.0 >= 1 << 20
-        && disk.bandwidth.0 >= 1 << 20
-}
-
 /// Returns the longest time for a small message to arrive and become durable.
 pub(super) fn step_time(Scenario { network, disk, .. }: &Scenario) -> Span {
-    network.latency.max + network.between_zones + disk.sync + disk.latency
+    let slowest = network.bandwidth.map_or(disk.bandwidth.0, |card| card.0.min(disk.bandwidth.0));
+    let transfer = Span::secs(1).scale(SMALL_MESSAGE_BYTES, slowest);
+    network.latency.max + network.between_zones + transfer + disk.sync + disk.latency
 }

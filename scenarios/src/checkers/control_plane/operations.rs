@@ -5,7 +5,7 @@
 //! * A savepoint, activation or kill that is confirmed has happened.
 //! * A savepoint is refused only after an attempt, and a command only by a job that has ended.
 //!
-//! Does not verify: the time of answers on a network that loses packets or limits them. `rebalance`
+//! Does not verify: the time of answers while the network is lossy or congested. `rebalance`
 //! and `available` check the effects of the other requests.
 
 use stormglass_cluster::message::ClientOperation;
@@ -18,7 +18,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use super::catch_up::{is_unhindered, step_time};
+use super::catch_up::step_time;
 use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
 use crate::checkers::serving_leader::ServingLeader;
 
@@ -28,7 +28,7 @@ const LEADER_SEARCH: Span = Span::secs(3);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OperationChecker {
     coordinators: Vec<NodeId>,
-    max_wait: Option<Span>,
+    max_wait: Span,
     leader: ServingLeader,
     takes_savepoints: bool,
     has_ended: bool,
@@ -58,7 +58,7 @@ impl Checker for OperationChecker {
         let scenario = &*run.scenario;
         OperationChecker {
             coordinators: run.coordinators.clone(),
-            max_wait: is_unhindered(scenario).then(|| LEADER_SEARCH + step_time(scenario) * 10),
+            max_wait: LEADER_SEARCH + step_time(scenario) * 10,
             takes_savepoints: scenario.recovery.takes_checkpoints(),
             ..Self::default()
         }
@@ -155,10 +155,10 @@ impl OperationChecker {
         };
         let servable_since = *open.servable_since.get_or_insert(snapshot.now);
         let involved = self.coordinators.iter().chain([&open.operator]);
-        let healthy = involved.map(|node| snapshot.healthy_since(*node));
+        let healthy = involved.map(|node| snapshot.calm_since_of(*node));
         let waited = last_chance.since(healthy.fold(servable_since, Ord::max));
         let finding = ClusterFinding::NotServed { request: self.requests, waited };
-        (waited > self.max_wait?).then(|| finding.for_process(open.operator))
+        (waited > self.max_wait).then(|| finding.for_process(open.operator))
     }
 }
 

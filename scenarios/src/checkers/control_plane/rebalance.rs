@@ -2,10 +2,9 @@
 //!
 //! * The assignment for an accepted rebalance has the requested executors, and no more workers.
 //! * After a rebalance, join or leave, a generation stops completing checkpoints once the wait for
-//!   workers is over.
+//!   workers is over. One that takes none is then replaced, in calm time.
 //!
-//! Does not verify: how soon a job without checkpoints is rebalanced, or the number of workers
-//! with changelogs, where the worker that has a task's copy takes precedence.
+//! Does not verify: the number of workers if tasks have copies, whose workers take precedence.
 
 use std::sync::Arc;
 
@@ -16,7 +15,7 @@ use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::command::Command;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::ascending;
 use stormglass_sim::time::{Instant, Span};
@@ -35,6 +34,10 @@ pub(crate) struct RebalanceChecker {
     max_wait: Span,
     /// Number of checkpoints that may complete after the wait.
     max_completions: u32,
+    /// Time for the decision after the wait; `None` if that waits for a snapshot.
+    decision_time: Option<Span>,
+    /// The generation that runs under the current leader, unless it has failed.
+    running: Option<Generation>,
     accepted: Option<AcceptedRebalance>,
     outdated: Option<OutdatedGeneration>,
 }
@@ -50,7 +53,7 @@ struct AcceptedRebalance {
 #[derive(Clone, Copy, Debug)]
 struct OutdatedGeneration {
     generation: Generation,
-    /// Time of the first completed checkpoint, by which the wait for workers has begun.
+    /// Time at which it was first seen to run, by which the wait for workers has begun.
     running_at: Option<Instant>,
     late_completions: u32,
 }
@@ -62,11 +65,13 @@ impl Checker for RebalanceChecker {
         let Scenario { cluster, checkpoint, recovery, .. } = &*run.scenario;
         RebalanceChecker {
             topology: Arc::clone(&run.dataflow.topology),
-            may_have_copies: !recovery.takes_checkpoints() && !recovery.uses_acking(),
+            may_have_copies: RecoveryMechanism::engine_config(&run.scenario).copies() > 1,
             clocks: ClockRates::new(run),
             // Twice, because the leader may first begin and drop a rebalance of its own.
             max_wait: (cluster.worker_start_timeout + cluster.monitor_interval) * 2,
             max_completions: u32::from(checkpoint.max_concurrent) * 2,
+            decision_time: (!recovery.takes_snapshots()).then_some(cluster.heartbeat_timeout),
+            running: None,
             accepted: None,
             outdated: None,
         }
@@ -87,7 +92,12 @@ impl Checker for RebalanceChecker {
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
-            Observation::Leads { .. } | Observation::Suspected { .. } => self.outdated = None,
+            Observation::Running { generation } => self.running = Some(generation),
+            Observation::Leads { .. }
+            | Observation::Suspected { .. }
+            | Observation::Killed { .. } => {
+                (self.outdated, self.running) = (None, None);
+            }
             Observation::CheckpointCompleted { generation, kind, .. }
                 if kind.is_recovery_point() =>
             {
@@ -106,6 +116,21 @@ impl Checker for RebalanceChecker {
         let known = self.outdated.filter(|outdated| outdated.generation == generation);
         let new = OutdatedGeneration { generation, running_at: None, late_completions: 0 };
         self.outdated = placement.must_change.then_some(known.unwrap_or(new));
+        if let Some((outdated, decision_time)) = self.outdated.as_mut().zip(self.decision_time)
+            && self.running == Some(generation)
+        {
+            let since = *outdated.running_at.get_or_insert(snapshot.now);
+            let waited =
+                snapshot.now.since(since.max(snapshot.calm_since).max(snapshot.quorum_since));
+            if waited > self.clocks.longest(self.max_wait + decision_time) {
+                let finding = ClusterFinding::NotRebalanced { generation, waited };
+                findings.report(
+                    Subject::COORDINATOR,
+                    finding.for_process(placement.coordinator),
+                    [],
+                );
+            }
+        }
     }
 }
 

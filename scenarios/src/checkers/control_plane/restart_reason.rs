@@ -34,6 +34,8 @@ pub(crate) struct RestartReasonChecker {
     requests: Vec<Instant>,
     has_reason: bool,
     takeover: Takeover,
+    /// Whether a new leader must repeat the micro-batches in flight.
+    has_commit_phase: bool,
     /// Time that any failure detector gives a worker.
     min_silence: Span,
     clocks: ClockRates,
@@ -65,6 +67,7 @@ impl Checker for RestartReasonChecker {
             workers: 0,
             newest: Generation(0),
             takeover: Takeover::default(),
+            has_commit_phase: run.scenario.has_commit_phase(),
             min_silence: cluster.heartbeat_interval.min(cluster.heartbeat_timeout),
             clocks: ClockRates::new(run),
         }
@@ -86,6 +89,7 @@ impl Checker for RestartReasonChecker {
             Observation::JobFailed { .. } | Observation::CheckpointUnreadable { .. } => {
                 self.has_reason = true
             }
+            Observation::Leads { .. } => self.has_reason |= self.has_commit_phase,
             Observation::Assigned { node, .. } => {
                 self.assigned.iter_mut().for_each(|nodes| _ = nodes.insert(node))
             }

@@ -14,7 +14,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use super::catch_up::{is_unhindered, step_time};
+use super::catch_up::step_time;
 use crate::checkers::checker::{
     Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription,
 };
@@ -58,11 +58,11 @@ impl Checker for StableLeaderChecker {
     fn new(run: &RunDescription) -> Self {
         let Scenario { raft, state, .. } = &*run.scenario;
         let is_state_in_log = matches!(state.backend, StateBackend::Memory);
-        let is_bounded = is_unhindered(&run.scenario) && !is_state_in_log;
         StableLeaderChecker {
             coordinators: run.coordinators.clone(),
             clocks: ClockRates::new(run),
-            max_silence: is_bounded.then(|| raft.heartbeat * 2 + step_time(&run.scenario) * 4),
+            max_silence: (!is_state_in_log)
+                .then(|| raft.heartbeat * 2 + step_time(&run.scenario) * 4),
             min_election_timeout: raft.election_timeout.min,
             settling_time: Span::secs(1) + raft.election_timeout.max * 3,
             leader: ServingLeader::default(),
@@ -127,7 +127,7 @@ impl StableLeaderChecker {
         if self.max_silence.is_none_or(|silence| self.clocks.longest(silence) >= timeout) {
             return Instant::FAR;
         }
-        let healthy = self.coordinators.iter().map(|node| snapshot.healthy_since(*node));
+        let healthy = self.coordinators.iter().map(|node| snapshot.calm_since_of(*node));
         healthy.fold(stable_since, Ord::max) + self.settling_time
     }
 }

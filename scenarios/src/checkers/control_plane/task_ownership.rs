@@ -1,5 +1,7 @@
 //! Verifies that a worker releases the tasks of an older generation within ten seconds after its
 //! heartbeats show that it knows it has no tasks in the running generation (`single-owner`).
+//! That holds under faults, too. In calm time it has one heartbeat timeout, at least five seconds,
+//! whether it knows or not.
 //!
 //! Does not verify: that old tasks do no harm in the meantime (see `fencing`). That is also the
 //! only promise for workers that are disconnected from the coordinator.
@@ -8,14 +10,16 @@ use stormglass_api::ids::Generation;
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::Span;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, Witness};
-use stormglass_verdict::report::CheckedEvent;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, Frequent, RunDescription};
+use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
 
 /// Maximum time for which a connected worker may claim old tasks.
 const GRACE: Span = Span::secs(10);
+/// Minimum calm time that a worker gets to learn that it has no tasks.
+const NOTICE_TIME: Span = Span::secs(5);
 
 /// Tracks workers that claim tasks of old generations.
 #[derive(Clone, Debug)]
@@ -24,6 +28,9 @@ pub(crate) struct SingleOwnerChecker {
     heartbeat_timeout: Span,
     /// The newest generation that has started running, with the observation of its start.
     running: Option<(Generation, Witness)>,
+    /// Time after which a write reveals a broken connection.
+    patience: Span,
+    granted: Generation,
     claims: SortedMap<(NodeId, Generation), Claim>,
 }
 
@@ -32,6 +39,8 @@ pub(crate) struct SingleOwnerChecker {
 struct Claim {
     first: Witness,
     last: Witness,
+    /// Whether the worker knows that it has no tasks.
+    is_dismissed: bool,
 }
 
 impl Checker for SingleOwnerChecker {
@@ -40,7 +49,13 @@ impl Checker for SingleOwnerChecker {
 
     fn new(run: &RunDescription) -> Self {
         let heartbeat_timeout = run.scenario.cluster.heartbeat_timeout;
-        SingleOwnerChecker { heartbeat_timeout, running: None, claims: SortedMap::new() }
+        SingleOwnerChecker {
+            heartbeat_timeout,
+            running: None,
+            patience: run.scenario.network.patience,
+            granted: Generation(0),
+            claims: SortedMap::new(),
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -50,34 +65,57 @@ impl Checker for SingleOwnerChecker {
             {
                 self.running = Some((generation, **event));
             }
-            Observation::Heard { node, generation, dismissed } => {
-                let was_dismissed = |(newest, _): (Generation, _)| newest <= dismissed;
-                if generation > Generation(0) && self.running.is_some_and(was_dismissed) {
-                    self.on_claim(node, generation, event);
-                }
+            Observation::Granted { generation, .. } => self.granted = self.granted.max(generation),
+            Observation::Heard { node, generation, dismissed } if generation > Generation(0) => {
+                self.on_claim(node, generation, dismissed, event);
             }
             _ => {}
+        }
+    }
+
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let Some((newest, running)) = self.running else { return };
+        let mut connected_since = snapshot.calm_since;
+        if connected_since > Instant::ZERO {
+            // A fault can leave a broken connection behind.
+            connected_since += self.patience;
+        }
+        for (&(worker, generation), claim) in self.claims.iter() {
+            let since = claim.first.at.max(running.at).max(connected_since);
+            let lasted = claim.last.at.since(since);
+            // A newer generation may need the worker again.
+            if lasted > NOTICE_TIME.max(self.heartbeat_timeout) && newest == self.granted {
+                let finding = Finding::ClaimsOldTasks { worker, generation, lasted, newest };
+                findings.report(Subject::COORDINATOR, finding, [running, claim.first]);
+            }
         }
     }
 }
 
 impl SingleOwnerChecker {
-    fn on_claim(&mut self, node: NodeId, generation: Generation, event: &mut CheckedEvent<'_>) {
+    fn on_claim(
+        &mut self,
+        node: NodeId,
+        generation: Generation,
+        dismissed: Generation,
+        event: &mut CheckedEvent<'_>,
+    ) {
         let Some((newest, running)) = self.running.filter(|(newest, _)| *newest > generation)
         else {
             return;
         };
-        let claim = self
-            .claims
-            .entry((node, generation))
-            .or_insert(Claim { first: **event, last: **event });
+        let is_dismissed = newest <= dismissed;
+        let new = Claim { first: **event, last: **event, is_dismissed };
+        let claim = self.claims.entry((node, generation)).or_insert(new);
         // After a gap in the heartbeats, this may be a new incarnation of the worker.
-        if event.at.since(claim.last.at) > self.heartbeat_timeout {
-            claim.first = **event;
+        if event.at.since(claim.last.at) > self.heartbeat_timeout
+            || is_dismissed && !claim.is_dismissed
+        {
+            *claim = new;
         }
         claim.last = **event;
         let lasted = event.at.since(claim.first.at);
-        if lasted > GRACE {
+        if is_dismissed && lasted > GRACE {
             let finding = Finding::ClaimsOldTasks { worker: node, generation, lasted, newest };
             event.report(Subject::COORDINATOR, finding, [running, claim.first]);
         }

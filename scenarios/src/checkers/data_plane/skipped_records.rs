@@ -264,6 +264,7 @@ impl PoisonInputChecker {
             | InputEvent::PartitionAssigned { .. }
             | InputEvent::PartitionRevoked { .. }
             | InputEvent::OffsetsRefused { .. }
+            | InputEvent::BatchCommitted { .. }
             | InputEvent::Committed { .. } => {}
             InputEvent::Lost { next, start, .. } => {
                 let known = self.starts.get(&next.partition()).copied().unwrap_or(0);
@@ -306,12 +307,16 @@ impl PoisonInputChecker {
         let mut failures: Vec<_> = self.failures.iter().collect();
         failures.cold_sort_by_key(|(_, (times, _))| Reverse(*times));
         failures.truncate(MAX_REPORTED_ERRORS);
+        let may_replay = self.scenario.may_repeat_updates() || self.scenario.allows("upgrade");
         let facts = failures.into_iter().map(|(&(component, root), (times, error))| ErrorFacts {
             component: self.dataflow.topology.component(component).name.to_string(),
             record: self.dataflow.topology.record_name(root),
             text: self.text_prefix(root),
             error: error.0.clone(),
             times: (*times).into(),
+            needs_replay: self.scenario.generated_files
+                && may_replay
+                && self.needs_replay(component, root, error),
         });
         facts.collect()
     }
@@ -321,30 +326,35 @@ impl PoisonInputChecker {
         self.lost.values().copied().find(|(next, _)| committed(next.partition()) <= next.offset())
     }
 
-    /// Returns the reason why a job still fails at `now`, if a legal replay explains that: outside
-    /// the engine the bolt accepts the input, and has the same error if one record comes twice.
+    /// Returns the reason why a job still fails at `now`, if a legal replay explains that.
     pub(crate) fn replay_proof(&self, now: Instant) -> Option<Unjudged> {
-        let Self { scenario, dataflow, log, .. } = self;
         let TaskError { at, root, component, error } = self.last_failure.as_ref()?;
-        let is_recent = now < *at + scenario.drain_timeout().scale(1, 2);
-        let can_evaluate = dataflow.topology.externals().next().is_none();
-        if !(is_recent && can_evaluate && scenario.may_repeat_updates()) {
-            return None;
+        let is_recent = now < *at + self.scenario.drain_timeout().scale(1, 2);
+        let failure = CodeFailure::new(*component, error.into());
+        (is_recent
+            && self.scenario.may_repeat_updates()
+            && self.needs_replay(*component, *root, error))
+        .then(|| Unjudged::job_failed(CodeFailure { needs_replay: true, ..failure }.into()))
+    }
+
+    /// Whether a replay explains an error: outside the engine the bolt accepts the input, and
+    /// has the same error if one record comes twice.
+    fn needs_replay(&self, component: ComponentId, root: Root, error: &ComponentError) -> bool {
+        let Self { dataflow, log, .. } = self;
+        if dataflow.topology.externals().next().is_some() {
+            return false;
         }
         // Behind a buffer, the failing tuple can stem from any record.
-        let upstream = dataflow.upstream(dataflow.topology.component(*component));
+        let upstream = dataflow.upstream(dataflow.topology.component(component));
         let spouts = upstream.filter(|component| component.inputs.is_empty());
         let records = spouts.flat_map(|spout| spout.partitions.clone()).flat_map(|partition| {
             let offsets = 0..log.partitions[usize::from(partition)].len();
             offsets.map(move |offset| Root::new(Partition(partition), offset))
         });
         let others = records.take((MAX_EVALUATED_RECORDS / log.len().max(1)) as usize);
-        let error_with = |repeated| error_of_bolt(dataflow, log, *component, repeated);
+        let error_with = |repeated| error_of_bolt(dataflow, log, component, repeated);
         let explains = |root| error_with(Some(root)).as_ref() == Some(error);
-        let why =
-            CodeFailure { needs_replay: true, ..CodeFailure::new(*component, error.into()) }.into();
-        (error_with(None).is_none() && [*root].into_iter().chain(others).any(explains))
-            .then(|| Unjudged::job_failed(why))
+        error_with(None).is_none() && [root].into_iter().chain(others).any(explains)
     }
 
     /// Returns the fate of the records that the broker has dropped before the job committed them.

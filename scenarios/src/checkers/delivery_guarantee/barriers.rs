@@ -25,8 +25,10 @@ use stormglass_api::log::InputLog;
 use stormglass_api::time::END;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_api::value::Value;
+use stormglass_cluster::message::Data;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{Guarantee, StateBackend};
@@ -500,6 +502,10 @@ impl BarrierChecker {
 }
 
 impl RecoveryChecker for BarrierChecker {
+    fn on_sink_batch(&mut self, data: &Data) {
+        self.committed.on_batch(&self.dataflow.topology, data);
+    }
+
     #[inline]
     fn on_executed(
         &mut self,
@@ -605,6 +611,7 @@ impl RecoveryChecker for BarrierChecker {
                 self.direct.on_observation(&self.dataflow, &self.history, event);
             }
             Observation::Queue(_)
+            | Observation::Input(InputEvent::BatchCommitted { .. })
             | Observation::Appended { .. }
             | Observation::Upserted { .. }
             | Observation::Aggregated { .. }

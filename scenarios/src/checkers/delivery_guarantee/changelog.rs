@@ -51,7 +51,8 @@ pub(crate) struct ChangelogChecker {
     /// By component.
     effects: Vec<ComponentEffects>,
     committed_offsets: SortedMap<(ComponentId, Partition), u64>,
-    waiting_batches: u32,
+    /// Number of batches that all durable transactions have sent.
+    emitted_batches: u64,
     /// Whether the current transaction is a repeated report, whose outputs must not be counted
     /// again.
     is_repeated_commit: bool,
@@ -65,6 +66,7 @@ struct Inbox {
     transactions: u64,
     /// Number of tuples that the durable transactions cover.
     committed: u64,
+    committed_batches: u64,
     /// Uncommitted tuples that some incarnation has consumed.
     consumed: VecDeque<ConsumedTuple>,
     /// By process: the input position of its incarnation, counted from the task's first tuple.
@@ -114,7 +116,7 @@ impl ChangelogChecker {
             inboxes: vec![Inbox::default(); usize::from(dataflow.topology.tasks()) + 1],
             effects: dataflow.topology.components().iter().map(new_effects).collect(),
             committed_offsets: SortedMap::new(),
-            waiting_batches: 0,
+            emitted_batches: 0,
             is_repeated_commit: false,
             oracle: ChangelogOracle::new(&dataflow, run.log.partitions.len()),
             log: run.log.clone(),
@@ -335,9 +337,18 @@ impl RecoveryChecker for ChangelogChecker {
             Observation::Acking(AckingEvent::Began { task, tuples, .. }) => {
                 self.inboxes[usize::from(task.0)].positions.insert(event.node, tuples);
             }
-            Observation::Acking(AckingEvent::Committed { task, number, tuples, waiting }) => {
-                self.waiting_batches = waiting;
+            Observation::Acking(AckingEvent::Committed {
+                task,
+                number,
+                tuples,
+                batches,
+                emitted,
+            }) => {
                 self.on_committed(task, number, tuples, event);
+                if !self.is_repeated_commit {
+                    self.emitted_batches += u64::from(emitted);
+                    self.inboxes[usize::from(task.0)].committed_batches = batches;
+                }
             }
             Observation::Acking(AckingEvent::Kept { component, next }) => {
                 self.on_offset_committed(component, next)
@@ -361,7 +372,8 @@ impl RecoveryChecker for ChangelogChecker {
     }
 
     fn pending(&self) -> Option<Pending> {
-        let batches = self.waiting_batches;
+        let consumed = self.inboxes.iter().map(|inbox| inbox.committed_batches).sum();
+        let batches = self.emitted_batches.saturating_sub(consumed) as u32;
         self.uncommitted_input().or((batches > 0).then_some(Pending::Waiting { batches }))
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Partition, Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
+use stormglass_cluster::message::Data;
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::DestroyedCopy;
 use stormglass_reference::epochs::ReopenedWindow;
@@ -86,6 +87,8 @@ pub(crate) trait RecoveryChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>)
     where
         Self: Sized;
+    /// Handles the tuples that a sink task receives.
+    fn on_sink_batch(&mut self, _data: &Data) {}
     fn on_fault(&mut self, _effects: &FaultEffects) {}
     /// Runs the checks that need the complete run, and records which checks ran or were skipped.
     fn finish(&mut self, findings: &mut Findings);

@@ -31,12 +31,13 @@ fn first_receivers(topology: &Topology, partition: Partition) -> Vec<(&Component
 }
 
 impl RecordAccount {
-    /// Adds the records of a partition before `end`. Rules have dropped those in `lost`.
+    /// Adds the records at `offsets` of the partition of `end`. Rules have dropped those in `lost`.
     pub(crate) fn add_partition(
         &mut self,
         dataflow: &Dataflow,
         recovery: &dyn RecoveryChecker,
         end: Root,
+        offsets: impl Iterator<Item = u64>,
         lost: &BTreeSet<Root>,
     ) {
         let (partition, words) = (end.partition(), end.offset().div_ceil(64) as usize);
@@ -54,8 +55,8 @@ impl RecordAccount {
         let invisible = BTreeSet::from_iter(outputs.map(|(root, ..)| *root));
         let has_finished = recovery.has_finished() && recovery.pending().is_none();
         let has_lost_outputs = recovery.has_lost_outputs();
-        self.total += end.offset();
-        for offset in 0..end.offset() {
+        for offset in offsets {
+            self.total += 1;
             let root = Root::new(partition, offset);
             let is_in = |bitmap: &[u64]| bitmap[(offset / 64) as usize] >> (offset % 64) & 1 == 1;
             if lost.contains(&root) || has_lost_outputs && invisible.contains(&root) {

@@ -77,6 +77,7 @@ impl History {
                 last_disturbed: &self.disturbed,
                 quorum_since: self.quorum_since,
                 calm_since: calm,
+                hindered_at: Instant::ZERO,
                 all_healthy_since: calm,
                 idle_stores: Vec::new(),
                 uploads: Vec::new(),

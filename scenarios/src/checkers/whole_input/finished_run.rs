@@ -38,6 +38,8 @@ pub(crate) struct RunEnd<'a> {
     pub(crate) restarts: u64,
     /// Number of records that were read again.
     pub(crate) replayed: u64,
+    /// Whether the job was aborted while rows of its final watermark could be under way.
+    pub(crate) is_end_cut_off: bool,
     pub(crate) clock: Option<ClockRange>,
     /// Upper bound of the time by which any clock has advanced.
     pub(crate) elapsed: Span,
@@ -229,12 +231,17 @@ impl FinishedRun<'_> {
             None
         } else if self.recovery.is_cut_at_stop() {
             Some(Skipped::Unfinished)
-        } else if self.input.is_unbounded && gaps.removed.is_empty() {
+        } else if !self.owes_final_watermark() && gaps.removed.is_empty() {
             // Rows that wait for event time are pending.
             None
         } else {
             Some(Skipped::InputRemoved)
         }
+    }
+
+    /// Whether a job that has read all records must show the rows of the final watermark.
+    fn owes_final_watermark(&self) -> bool {
+        !self.input.is_unbounded && !self.end.is_end_cut_off
     }
 
     /// Returns a watermark that the bolts before a sink have reached.
@@ -256,7 +263,7 @@ impl FinishedRun<'_> {
         let Some(WatermarkSource { strategy, .. }) = spout.timing.source else { return END };
         let has_read_all =
             !self.recovery.is_cut_at_stop() && self.recovery.removed_records(spout).is_empty();
-        if has_read_all && !self.input.is_unbounded {
+        if has_read_all && self.owes_final_watermark() {
             return END;
         }
         if !has_read_all || self.has_reset_event_time() {

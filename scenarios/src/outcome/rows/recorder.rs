@@ -11,7 +11,6 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::{Value, fingerprint, push_row};
 use stormglass_cluster::message::Data;
-use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_cluster::observation::table::TableEvent;
 use stormglass_cluster::observation::{Observation, Resource};
@@ -20,7 +19,6 @@ use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_reference::dataflow::{last_write_wins, queue_broker_of};
 use stormglass_reference::expected_outputs::{SinkOutput, TransactionKey};
 use stormglass_sim::hash;
-use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 use super::executed::{ExecutedOutputs, OutputId};
@@ -48,19 +46,10 @@ pub(crate) struct RowRecorder {
     staged: StagedOutputs<OutputId>,
     /// Transactions that are visible. A receiver that restarts may report them again.
     published: BTreeSet<(TransactionKey, CommitNumber)>,
-    /// With changelogs: how far each task's outputs have been reported, to skip repeated reports.
-    reported: SortedMap<TaskId, ReportPosition>,
     /// Kept only if a script writes files.
     pub(crate) checkpoints: Option<CheckpointLog>,
     /// Whether the job was stopped with a savepoint.
     pub(crate) is_stopped: bool,
-}
-
-/// Position in the reports of a task, as (transaction number, output number).
-#[derive(Clone, Copy, Debug, Default)]
-struct ReportPosition {
-    current: (u64, u64),
-    furthest: (u64, u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,7 +148,6 @@ impl RowRecorder {
             sinks: topology.components().iter().map(sink).collect(),
             staged: StagedOutputs::default(),
             published: BTreeSet::new(),
-            reported: SortedMap::new(),
             checkpoints: CheckpointLog::of(scenario),
             is_stopped: false,
         }
@@ -250,7 +238,7 @@ impl RowRecorder {
         for (head, values) in data.batch.iter() {
             if let Some(input) = component.input(from.id, head.stream) {
                 let id = (fingerprint(values), head.root, head.child);
-                sink.on_tuple(id, input, &component.inputs[input].key, values);
+                sink.on_tuple(id, component, input, values);
             }
         }
     }
@@ -290,13 +278,8 @@ impl RowRecorder {
                 let Some(checkpoint) = checkpoint else { return };
                 self.staged.abort((task, generation, checkpoint));
             }
-            Observation::Acking(AckingEvent::Committed { task, number, .. }) => {
-                self.reported.entry(task).or_default().current = (number, 0);
-            }
             Observation::Appended { task, root, child, print, .. } => {
-                if self.reported.get_mut(&task).is_none_or(ReportPosition::advance)
-                    && let Some(sink) = self.sink(task)
-                {
+                if let Some(sink) = self.sink(task) {
                     sink.append(at, (print, root, child));
                 }
             }
@@ -338,16 +321,6 @@ impl RowRecorder {
             Observation::Stopped { .. } => self.is_stopped = true,
             _ => {}
         }
-    }
-}
-
-impl ReportPosition {
-    /// Counts an output of the current transaction. Returns false if it was reported before.
-    fn advance(&mut self) -> bool {
-        self.current.1 += 1;
-        let is_new = self.current > self.furthest;
-        self.furthest = self.furthest.max(self.current);
-        is_new
     }
 }
 
@@ -409,7 +382,8 @@ impl SinkRecorder {
         self.rows.changes.len() >= self.limit
     }
 
-    fn on_tuple(&mut self, id: OutputId, input: usize, key: &[u16], values: &[Value]) {
+    fn on_tuple(&mut self, id: OutputId, sink: &Component, input: usize, values: &[Value]) {
+        let key = sink.inputs[input].key.as_slice();
         let (all_fields, without_kind) = &self.inputs[input];
         if self.delivery == Delivery::Aggregating {
             let values = key_and_last(values, key);
@@ -425,7 +399,8 @@ impl SinkRecorder {
             self.rows.fields.insert(0, all_fields[0].clone());
         }
         self.executed.insert_with(id, || {
-            let key = self.delivery.is_keyed().then_some(key).or(self.upsert_key.as_deref());
+            let is_keyed = self.delivery.is_keyed() || sink.upserts;
+            let key = is_keyed.then_some(key).or(self.upsert_key.as_deref());
             let key = key.map(|key| fingerprint(&project(values, key)));
             let (kind, values, fields) = match (kind, without_kind) {
                 (Some(kind), Some(fields)) => (Some(kind), &values[1..], fields),

@@ -13,11 +13,13 @@ use stormglass_cluster::cluster::{
     CheckpointSettings, Cluster, ControlSettings, ReceiverSettings, ReplacementSettings,
     StoreSettings, control,
 };
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::message::ClientOperation;
 use stormglass_cluster::model::checkpoint::{BarrierMode, CheckpointKind};
 use stormglass_cluster::model::command::Command;
 use stormglass_cluster::model::input_files::InputFiles;
 use stormglass_cluster::raft::ReplicaId;
+use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_embedded::store::Redb;
 use stormglass_engine::clients::operator::ClientStep;
 use stormglass_engine::clients::query::QueryWorkload;
@@ -28,7 +30,7 @@ use stormglass_format::scenario::{
 };
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::layout::ClusterLayout;
 
 /// Number of heartbeat intervals that the phi-accrual detector keeps for each process.
@@ -67,6 +69,7 @@ pub(super) fn cluster(
         services: layout.services_of(topology),
         supervisors: initial.map(|(_, node)| node).collect(),
         slots: scenario.cluster.slots,
+        executors: initial_executors(scenario, topology),
         raft: scenario.raft,
         control: control(scenario),
         origin: None,
@@ -84,6 +87,7 @@ pub(super) fn cluster(
         // A fixed key is enough, because the simulation has no eavesdropper.
         wire_key: [0x5a; 32],
         recovery: RecoveryMechanism::engine_config(scenario),
+        max_poll_interval: max_poll_interval(scenario, topology),
         restart: scenario.restart_strategy,
         regions: match (scenario.cluster.failover, scenario.recovery) {
             (scenario::Failover::Region, RecoveryMechanism::Checkpoints) => {
@@ -94,6 +98,18 @@ pub(super) fn cluster(
         directory: layout.directory().into(),
         shared_topics: layout.shared_topics.clone(),
     }
+}
+
+fn initial_executors(scenario: &Scenario, topology: &Topology) -> SortedMap<ComponentId, u16> {
+    let executors = scenario.topology.executors.iter();
+    executors.filter_map(|(name, count)| Some((topology.find(name)?.id, *count))).collect()
+}
+
+/// Reads the bound service, in which a remedy for overload raises the interval.
+fn max_poll_interval(scenario: &Scenario, topology: &Topology) -> Option<Span> {
+    let (name, _) = scenario.stream_groups().next()?;
+    let service = topology.service(topology.find_service(name)?);
+    Some(service.settings::<KafkaSettings>()?.group?.max_poll_interval)
 }
 
 fn changes_per_tuple(scenario: &Scenario, topology: &Topology) -> SortedMap<ComponentId, u64> {

@@ -1,6 +1,8 @@
 //! The part of a cluster that lasting faults have left. The job must finish if that has a worker
 //! and a coordinator that reach each other and all that they need.
 
+use stormglass_cluster::model::command::LeaderAndIsr;
+use stormglass_connectors::kafka::broker::Broker;
 use stormglass_format::budget::{LossProof, Name, quorum};
 use stormglass_format::scenario::{Profile, Role};
 use stormglass_sim::fault::Fault;
@@ -23,6 +25,15 @@ fn are_connected(faults: &[&Fault], one: NodeId, other: NodeId) -> bool {
         }
         _ => false,
     })
+}
+
+/// Returns the controller's view of each partition that these processes replicate.
+fn partitions(cluster: &SimulatedCluster, nodes: &[NodeId]) -> Vec<LeaderAndIsr> {
+    let Some(controller) = cluster.leader() else { return Vec::new() };
+    let brokers = || nodes.iter().filter_map(|it| cluster.world.process(*it)?.service::<Broker>());
+    let mut leaders = controller.metadata().for_deployment(0).leaders;
+    leaders.retain(|partition, _| brokers().any(|it| it.durable_end(*partition).is_some()));
+    leaders.into_values().collect()
 }
 
 /// Returns the workers that belong to a healthy core, or the name of a part that no core has.
@@ -48,6 +59,10 @@ fn core_workers(cluster: &SimulatedCluster, faults: &[&Fault]) -> Result<Vec<Nod
     for service in setup.topology.services() {
         let nodes = layout.service_nodes(&service.name);
         require(&mut leaders, &service.name, &nodes, usize::from(service.is_fenced))?;
+        for partition in partitions(cluster, &nodes) {
+            let in_sync = (0..nodes.len()).filter(|broker| partition.is_in_sync(*broker));
+            require(&mut workers, &service.name, &Vec::from_iter(in_sync.map(|at| nodes[at])), 1)?;
+        }
         if !nodes.is_empty() {
             for users in [&mut nodes.clone(), &mut workers] {
                 require(users, &service.name, &nodes, quorum(nodes.len()))?;
@@ -67,7 +82,18 @@ pub(super) fn loss_proof(cluster: &SimulatedCluster, faults: &FaultInjector) -> 
     core_workers(cluster, &faults).err().map(|part| LossProof::Core { part })
 }
 
-/// Warns if the real engine of the job's profile stalls, although there is a healthy core.
+/// Returns a broker that leads a partition although its disk hangs.
+fn hanging_leader(cluster: &SimulatedCluster, faults: &[&Fault]) -> Option<NodeId> {
+    let mut stalls = faults.to_vec();
+    stalls.retain(|fault| matches!(fault, Fault::StallDisk { .. }));
+    cluster.setup.topology.services().iter().find_map(|service| {
+        let nodes = cluster.layout.service_nodes(&service.name);
+        let leaders = partitions(cluster, &nodes).into_iter().map(|it| usize::from(it.leader));
+        leaders.map(|at| nodes[at]).find(|leader| !are_connected(&stalls, *leader, *leader))
+    })
+}
+
+/// Warns if Kafka or the engine of the job's profile stalls, although there is a healthy core.
 pub(crate) fn real_engine_warning(
     cluster: &SimulatedCluster,
     faults: &FaultInjector,
@@ -78,6 +104,10 @@ pub(crate) fn real_engine_warning(
     }
     let mut faults = Vec::from_iter(faults.permanent());
     let left = core_workers(cluster, &faults).ok()?.len() as u64;
+    let lacks_progress = violations.iter().any(|broken| broken.invariant() == Invariant::Progress);
+    if lacks_progress && let Some(broker) = hanging_leader(cluster, &faults) {
+        return Some(Warning::KafkaKeepsLeader { broker: Name(cluster.layout.name(broker)) });
+    }
     let settings = &cluster.setup.scenario.cluster;
     let tasks = cluster.setup.topology.components().iter().map(|component| component.parallelism);
     let planned = settings.members(Role::Worker).saturating_sub(settings.spares.into());
@@ -88,8 +118,7 @@ pub(crate) fn real_engine_warning(
     let is_healthy = |worker: &NodeId| {
         core.contains(worker) && core.iter().all(|peer| are_connected(&faults, *worker, *peer))
     };
-    let is_stuck = violations.iter().any(|broken| broken.invariant() == Invariant::Progress)
-        && !cluster.layout.nodes(Role::Worker).iter().all(is_healthy);
+    let is_stuck = lacks_progress && !cluster.layout.nodes(Role::Worker).iter().all(is_healthy);
     match settings.profile {
         Profile::Storm if is_stuck => Some(Warning::StormKeepsWorker { left }),
         Profile::Flink if is_stuck => Some(Warning::FlinkKeepsWorker { left }),

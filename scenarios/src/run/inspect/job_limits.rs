@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use stormglass_api::topology::{ServiceBinding, Topology};
-use stormglass_cluster::connector::BoundConnector;
+use stormglass_api::topology::ServiceBinding;
+use stormglass_cluster::connector::{BoundConnector, Connector};
 use stormglass_cluster::observation::Suspicion;
 use stormglass_cluster::probes::Probe;
+use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_format::scenario::StateBackend;
 use stormglass_sim::time::Span;
@@ -24,6 +25,7 @@ pub(crate) enum JobLimit {
     TransactionTimeout,
     Retention,
     MemoryBackend,
+    RequestTimeout,
 }
 
 /// Number of times that each limit was exceeded.
@@ -32,7 +34,8 @@ pub(crate) struct LimitCounts([u64; JobLimit::ALL.len()]);
 
 impl LimitCounts {
     pub(crate) fn of(cluster: &SimulatedCluster) -> Self {
-        let hits = |probe| cluster.world.probe_hits(probe);
+        let hits =
+            |probe| cluster.world.probe_hits_of(probe, &|node| cluster.layout.depends_on(node));
         let metrics = &cluster.world.watcher().metrics;
         LimitCounts(std::array::from_fn(|index| match JobLimit::ALL[index] {
             JobLimit::PollInterval => hits(Probe::PartitionsLost),
@@ -43,6 +46,7 @@ impl LimitCounts {
             JobLimit::TransactionTimeout => hits(Probe::TransactionExpired),
             JobLimit::Retention => hits(Probe::InputTrimmed),
             JobLimit::MemoryBackend => hits(Probe::MemoryRefused),
+            JobLimit::RequestTimeout => hits(Probe::RequestTimedOut),
         }))
     }
 
@@ -55,6 +59,12 @@ impl LimitCounts {
 }
 
 impl JobLimit {
+    /// Returns the time that a fast cluster needs to avert a timeout. Only a request waits for no
+    /// periodic timer, such as that of the next checkpoint.
+    pub(crate) fn lead_time(self) -> Span {
+        Span::millis(if self == JobLimit::RequestTimeout { 200 } else { 1_500 })
+    }
+
     /// Raises the limit in `setup`. Returns the keys that have changed, with their new values.
     pub(crate) fn raise(self, setup: &mut Setup, factor: u64) -> Vec<(String, String)> {
         let scenario = Arc::make_mut(&mut setup.scenario);
@@ -73,7 +83,11 @@ impl JobLimit {
                 extend("cluster.deploy-timeout", &mut scenario.cluster.deploy_timeout)
             }
             JobLimit::HeartbeatTimeout => {
-                extend("cluster.heartbeat-timeout", &mut scenario.cluster.heartbeat_timeout)
+                let key = match scenario.stream_groups().next() {
+                    Some((service, _)) => format!("services.{service}.group.session-timeout"),
+                    None => "cluster.heartbeat-timeout".to_string(),
+                };
+                extend(&key, &mut scenario.cluster.heartbeat_timeout)
             }
             JobLimit::TransactionTimeout => {
                 extend("sink.transaction-timeout", &mut scenario.sink.transaction_timeout)
@@ -87,25 +101,40 @@ impl JobLimit {
                 scenario.state.backend = StateBackend::File;
                 vec![("state.backend".into(), "file".into())]
             }
+            JobLimit::RequestTimeout => {
+                raise_in_services::<TableSettings>(setup, "timeout", factor, |table| {
+                    Some(&mut table.timeout)
+                })
+            }
             JobLimit::PollInterval => {
-                for topology in setup.upgrade.iter_mut().flat_map(|life| &mut life.topologies) {
-                    raise_poll_intervals(Arc::make_mut(topology), factor);
-                }
-                raise_poll_intervals(Arc::make_mut(&mut setup.topology), factor)
+                let key = "group.max-poll-interval";
+                raise_in_services::<KafkaSettings>(setup, key, factor, |kafka| {
+                    Some(&mut kafka.group.as_mut()?.max_poll_interval)
+                })
             }
         }
     }
 }
 
-fn raise_poll_intervals(topology: &mut Topology, factor: u64) -> Vec<(String, String)> {
+/// Raises a limit in all deployments. Returns the changes of the current one.
+fn raise_in_services<C: Connector + Clone>(
+    setup: &mut Setup,
+    key: &str,
+    factor: u64,
+    limit: fn(&mut C) -> Option<&mut Span>,
+) -> Vec<(String, String)> {
     let mut changes = Vec::new();
-    for service in topology.services_mut() {
-        let Some(mut kafka) = service.settings::<KafkaSettings>().copied() else { continue };
-        let Some(group) = &mut kafka.group else { continue };
-        group.max_poll_interval = group.max_poll_interval * factor;
-        let key = format!("services.{}.group.max-poll-interval", service.name);
-        changes.push((key, group.max_poll_interval.to_string()));
-        *service = ServiceBinding::new(&service.name, service.kind, service.nodes, Arc::new(kafka));
+    let deployed = setup.upgrade.iter_mut().flat_map(|life| &mut life.topologies);
+    for topology in deployed.chain([&mut setup.topology]) {
+        changes.clear();
+        for service in Arc::make_mut(topology).services_mut() {
+            let Some(mut raised) = service.settings::<C>().cloned() else { continue };
+            let Some(time) = limit(&mut raised) else { continue };
+            *time = *time * factor;
+            changes.push((format!("services.{}.{key}", service.name), time.to_string()));
+            *service =
+                ServiceBinding::new(&service.name, service.kind, service.nodes, Arc::new(raised));
+        }
     }
     changes
 }

@@ -13,15 +13,10 @@ use std::sync::Arc;
 
 use stormglass_api::component::Record;
 use stormglass_api::log::{InputLog, PartitionEnd};
-use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
-use stormglass_cluster::connector::BoundConnector;
-use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::joined::TopicContents;
-use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 use stormglass_verdict::finding::UserText;
-use stormglass_verdict::layout::ClusterLayout;
 
 use crate::outcome::{Cause, RunOutcome, TopicFacts, Why};
 use crate::run::setup::{RecordOptions, Seal, Setup, Upstream, with_topic};
@@ -34,17 +29,6 @@ pub(crate) struct TopicInput {
     pub(crate) uncompacted: Option<Vec<Vec<Record>>>,
     pub(crate) facts: TopicFacts,
     seal: Option<Seal>,
-}
-
-/// Returns the processes of the Kafka service that has the topic; none if the sink has a queue.
-pub(crate) fn brokers_of(
-    topic: &PublishedTopic,
-    topology: &Topology,
-    layout: &ClusterLayout,
-) -> Vec<NodeId> {
-    let service = topology.component(topic.sink).service.map(|id| topology.service(id));
-    let kafka = service.filter(|service| service.is::<KafkaSettings>());
-    kafka.map_or(Vec::new(), |service| layout.service_nodes(&service.name))
 }
 
 impl Upstream {

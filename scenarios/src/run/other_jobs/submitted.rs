@@ -4,11 +4,11 @@
 //! As in Flink's application mode, each has its own coordinators and stores, and its own workers on
 //! the worker machines that all topologies share. (Storm has one coordinator for all topologies,
 //! but also never runs two topologies in one worker.) Equal services are shared, too: each of their
-//! machines runs an instance for each topology. So the engine knows nothing of other topologies,
-//! and each is checked as if it were alone.
+//! machines is one server, with a part for each topology. The parts have the same threads, locks
+//! and visible rows, but their own ports and logs.
 //!
-//! A fault of a process or of its machine strikes all instances. `trim`, `rewind`, the faults of
-//! Debezium and those of single messages strike only the instance of the job that has the fault. So
+//! A fault of a process or of its machine strikes all parts. `trim`, `rewind`, the faults of
+//! Debezium and those of single messages strike only the part of the job that has the fault. So
 //! does `rot`, except that on a named service the first job picks among the files of all.
 //!
 //! The [`TopologyRun`] of such a job has an empty world, and borrows the first job's world whenever
@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use stormglass_format::budget::Name;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::FindingTopology;
 
 use crate::observer::SubmittedObserver;
@@ -198,7 +199,7 @@ impl SubmittedRuns {
             let violations = observer.checkers.violations().to_vec();
             outcome
                 .findings
-                .adopt(Findings { violations, doubts: Vec::new() }, &other.run.cluster.job());
+                .adopt(Findings { violations, ..Findings::default() }, &other.run.cluster.job());
         }
     }
 
@@ -209,6 +210,9 @@ impl SubmittedRuns {
                 (conclusion::of_other_job(run), run.cluster.world.watcher().checkers.killed_at())
             });
             outcome.findings.adopt(submitted.findings.clone(), &other.run.cluster.job());
+            for (&name, is_reached) in &submitted.sometimes {
+                *outcome.sometimes.entry(name).or_default() |= is_reached;
+            }
             outcome.children.add_run(&submitted.children);
             outcome.broken_identities.extend(submitted.broken_identities.clone());
             match (other.run.cluster.role, &mut outcome.topic) {
@@ -219,6 +223,9 @@ impl SubmittedRuns {
                 (_, Some(topic)) if index == 0 && topic.held => topic.set_outcome(&submitted),
                 _ => {}
             }
+        }
+        if !outcome.findings.is_empty() {
+            outcome.warnings.retain(|warning| !matches!(warning, Warning::BugNotNoticed { .. }));
         }
     }
 }

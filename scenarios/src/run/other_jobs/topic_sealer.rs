@@ -3,16 +3,32 @@
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use stormglass_api::topology::Topology;
+use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::console::{ConsoleMessage, ConsoleRequest};
+use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::broker::Broker;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::run::cluster::SimulatedCluster;
 use crate::run::setup::Seal;
 use crate::run::sink_rows;
+
+/// Returns the processes of the Kafka service that has the topic; none if the sink has a queue.
+pub(crate) fn brokers_of(
+    topic: &PublishedTopic,
+    topology: &Topology,
+    layout: &ClusterLayout,
+) -> Vec<NodeId> {
+    let service = topology.component(topic.sink).service.map(|id| topology.service(id));
+    let kafka = service.filter(|service| service.is::<KafkaSettings>());
+    kafka.map_or(Vec::new(), |service| layout.service_nodes(&service.name))
+}
 
 /// The payload with which a run ends that differs from its rehearsal.
 pub(crate) struct RehearsalMismatch;
@@ -59,6 +75,11 @@ impl TopicSealer {
                 sink_rows::compare_with_topic(cluster, self.brokers[0], &contents);
             }
             self.sealed = Some((seal, Arc::new(contents)));
+            return;
+        }
+        let alive = self.brokers.iter().filter_map(|it| world.process(*it)?.service::<Broker>());
+        let alive = Vec::from_iter(alive);
+        if alive.first().is_some_and(|broker| !broker.is_settled(&alive)) {
             return;
         }
         for broker in &self.brokers {

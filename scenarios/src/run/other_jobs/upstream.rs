@@ -258,7 +258,8 @@ fn primary_input(
         return Err(error_at("from", format!("topics cannot form a cycle: {names}"), help));
     }
     let upstream_loader = relative_loader(from, loader);
-    let setup = Setup::draw(&upstream, registry, &upstream_loader, seed, &readers)?;
+    let setup =
+        Setup::draw(&upstream, registry, &upstream_loader, seed, &readers)?.with_aimed_operations();
     if setup.upgrade.is_some() {
         let message = format!("`{from}` starts from a savepoint: its topic lacks what came before");
         let help = "read a scenario without `rescaled-from` and `upgrade`".to_string();

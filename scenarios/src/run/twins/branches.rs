@@ -6,7 +6,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use stormglass_format::plan::Trigger;
+use stormglass_format::plan::{PlannedFault, Trigger};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::metrics::Timeliness;
@@ -86,11 +86,7 @@ impl FaultBranches {
         at: Instant,
         limit: Instant,
     ) -> Option<(RecoveryFacts, Vec<RestartFacts>)> {
-        let mut run = Run::clone(self.copies.iter().rfind(|copy| copy.now() < at)?);
-        run.observer_mut().metrics.recorder = None;
-        let plan = &mut Arc::make_mut(&mut run.first.cluster.setup).plan;
-        plan.faults[0].trigger = Trigger::At(at);
-        run.first.faults = FaultInjector::new(plan, 1);
+        let mut run = self.branch(at)?;
         advance(&mut run, at)?;
         let limit = limit.min(Instant::ZERO + run.first.progress.input_duration);
         let step = MIN_STEP.max(limit.since(Instant::ZERO).scale(1, MAX_STEPS));
@@ -114,6 +110,16 @@ impl FaultBranches {
         None
     }
 
+    /// Returns a copy in which the fault is due at a time.
+    fn branch(&self, at: Instant) -> Option<Run> {
+        let mut run = Run::clone(self.copies.iter().rfind(|copy| copy.now() < at)?);
+        run.observer_mut().metrics.recorder = None;
+        let plan = &mut Arc::make_mut(&mut run.first.cluster.setup).plan;
+        plan.faults[0].trigger = Trigger::At(at);
+        run.first.faults = FaultInjector::new(plan, 1);
+        Some(run)
+    }
+
     fn extend_baseline(&mut self, until: Instant) -> Option<()> {
         if self.head.now() < until {
             let head = Arc::make_mut(&mut self.head);
@@ -122,6 +128,21 @@ impl FaultBranches {
         }
         self.head.first.cluster.restarts().is_empty().then_some(())
     }
+}
+
+/// Injects the first timed fault alone: into a branch, and into a whole run. Returns its time, and
+/// whether both then have the same events.
+pub(super) fn compare_with_whole_run(origin: &Setup) -> Option<(Span, bool)> {
+    let (at, fault) = origin.plan.faults.iter().find_map(|fault| Some((fault.at()?, fault)))?;
+    let mut setup = origin.clone().without_faults();
+    setup.plan.operations.clear();
+    setup.plan.faults.push(PlannedFault { resolved: None, ..fault.clone() });
+    let mut branch = FaultBranches::new(setup.clone(), at)?.branch(at)?;
+    let mut whole = Run::start(setup);
+    whole.first.quiet.is_on = false;
+    advance(&mut branch, at + MIN_STEP)?;
+    advance(&mut whole, at + MIN_STEP)?;
+    Some((at.since(Instant::ZERO), branch.digest() == whole.digest()))
 }
 
 /// Returns the only recovery of a job that runs again, as if no further record were late.

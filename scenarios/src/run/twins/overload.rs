@@ -1,9 +1,13 @@
-//! The test of progress: tells an overloaded job that stands still from a broken one.
+//! The test of progress: tells an overloaded job from a broken one.
 //!
-//! A copy of the stuck world continues with much faster machines, links and services. To the job,
-//! that is as if all its timeouts were longer. The copy keeps its state and its lasting faults, and
-//! buffers still fill and bursts are still throttled. The job is overloaded if the copy finishes,
-//! unless nothing is busy and a copy at normal speed does as well: that job waits for a timer.
+//! A copy of the world in which the job lacks time continues with much faster machines, links and
+//! services. To the job, that is as if all its timeouts were longer. The copy keeps its state and
+//! its lasting faults, and buffers still fill and bursts are still throttled. The job is overloaded
+//! if the copy finishes, unless nothing is busy and a copy at normal speed does as well: that job
+//! waits for a timer.
+//!
+//! A job that has ended far behind its input, or after timeouts without a fault, is first rewound.
+//! Its copy must finish without these symptoms.
 //!
 //! The remedy is then found by repeating the run with other settings.
 
@@ -14,10 +18,10 @@ use stormglass_format::scenario::{Alignment, Guarantee, RecoveryMechanism, Scena
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::bottleneck::Bottleneck;
 
-use crate::outcome::Overload;
+use crate::outcome::{Overload, Shortfall};
 use crate::run::inspect::job_limits::{JobLimit, LimitCounts};
 use crate::run::setup::{RecordOptions, Setup};
-use crate::run::topology_run::TopologyRun;
+use crate::run::topology_run::{Backlog, TopologyRun};
 use crate::run::{Run, baseline};
 
 /// Factor by which the copy of a stuck world is faster.
@@ -32,52 +36,78 @@ const MAX_FUTILE_WORK: u64 = 4;
 /// Factors by which a remedy raises limits, in the order in which they are tried.
 const RAISES: [u64; 2] = [10, 100];
 
-/// Tells whether a repeated run has failed before its end.
-type HasFailed = fn(&TopologyRun) -> bool;
-
 impl TopologyRun {
-    /// Tests a job that stands still. Returns `None` if it is not overloaded.
-    pub(in crate::run) fn overload_of_standstill(&self) -> Option<Overload> {
+    /// Tests a job that lacks time. Returns `None` if it is not overloaded.
+    pub(in crate::run) fn test_progress(&self, backlog: Backlog) -> Option<Overload> {
         if self.is_trial || !self.cluster.world.watcher().checkers.violations().is_empty() {
             return None;
         }
         // A panic in the copy is a defect.
-        let lacks_speed = catch_unwind(AssertUnwindSafe(|| self.lacks_speed()));
-        let exceeded = self.progress.exceeded.exceeded_since(&self.cluster);
-        lacks_speed.unwrap_or(false).then(|| self.find_remedy(exceeded, |_| false))
-    }
-
-    /// Tests a generated job that has failures without any fault. They stem from overload if higher
-    /// limits are never reached. Work that hangs exceeds them all; a faster run may miss its race.
-    pub(in crate::run) fn overload_of_failures(&self) -> Option<Overload> {
-        if self.is_trial || self.cluster.setup.has_faults() {
+        if !catch_unwind(AssertUnwindSafe(|| self.lacks_speed(backlog))).unwrap_or(false) {
             return None;
         }
-        let overload =
-            self.find_remedy(self.exceeded_limits(), |run| !run.exceeded_limits().is_empty());
-        (!overload.remedy.is_empty() || overload.shortfall.is_some()).then_some(overload)
+        Some(self.shortfall.map_or_else(|| self.find_remedy(backlog), Shortfall::overload))
+    }
+
+    fn lacks_speed(&self, backlog: Backlog) -> bool {
+        let copy = match backlog {
+            Backlog::Pending => Some(self.stuck_copy()),
+            Backlog::Past => self.rewound_copy(),
+        };
+        let Some(fast) = copy.and_then(|copy| self.finish(copy, SPEED_UP, Instant::FAR)) else {
+            return false;
+        };
+        if backlog == Backlog::Past {
+            return fast.first.exceeded_limits().is_empty() && !fast.first.is_far_behind();
+        }
+        let now = self.cluster.world.now();
+        let until = now + fast.now().since(now) * SIMILAR_TIME;
+        let limits_rate = self.shortfall.and_then(|shortfall| shortfall.bottleneck);
+        limits_rate.or(self.resources.while_stuck.bottleneck()).is_some()
+            || self.finish(self.stuck_copy(), 1, until).is_none()
     }
 
     fn exceeded_limits(&self) -> Vec<JobLimit> {
         LimitCounts::default().exceeded_since(&self.cluster)
     }
 
-    fn lacks_speed(&self) -> bool {
-        let Some(time) = self.time_to_finish(SPEED_UP, Instant::FAR) else { return false };
-        let until = self.cluster.world.now() + time * SIMILAR_TIME;
-        self.resources.while_stuck.bottleneck().is_some() || self.time_to_finish(1, until).is_none()
-    }
-
-    /// Continues a copy at this speed. It gets no further fault, which could heal a defect.
-    fn time_to_finish(&self, speed: u64, until: Instant) -> Option<Span> {
+    /// Returns a copy that gets no further fault, which could heal a defect.
+    fn stuck_copy(&self) -> Run {
         let mut copy = self.clone();
-        copy.cluster.world.speed_up(speed);
         copy.cluster.world.watcher_mut().cancel_triggers();
         copy.progress.advanced_at = copy.cluster.world.now();
         copy.sealer = Default::default();
-        (copy.is_trial, copy.is_rate_measured) = (true, true);
-        let mut run = Run::resume(copy);
-        let allowance = run.world().events() * MAX_FUTILE_WORK;
+        (copy.is_trial, copy.is_copy) = (true, true);
+        (copy.is_rate_measured, copy.shortfall) = (true, None);
+        Run::resume(copy)
+    }
+
+    /// Returns the run without faults before its backlog has formed. That is its start if it falls
+    /// behind, or else the last idle moment before its first timeout. Work that hangs keeps nothing
+    /// busy, so it hangs in the copy, too.
+    fn rewound_copy(&self) -> Option<Run> {
+        let mut copy = start_trial(Setup::clone(&self.cluster.setup).without_faults());
+        if self.shortfall.is_some() {
+            return Some(copy);
+        }
+        let (mut scout, mut idle_times) = (copy.clone(), Vec::new());
+        while scout.advance(scout.next_sample) {
+            if let Some(limit) = scout.first.exceeded_limits().first() {
+                idle_times.retain(|at: &Instant| *at + limit.lead_time() <= scout.now());
+                copy.advance(idle_times.pop().unwrap_or(Instant::ZERO));
+                return Some(copy);
+            }
+            if scout.layout().machines().all(|machine| scout.world().is_idle(machine)) {
+                idle_times.push(scout.now());
+            }
+        }
+        None
+    }
+
+    /// Continues a copy at this speed. Returns it if it finishes before `until`.
+    fn finish(&self, mut run: Run, speed: u64, until: Instant) -> Option<Run> {
+        run.first.cluster.world.speed_up(speed);
+        let allowance = self.cluster.world.events() * MAX_FUTILE_WORK;
         let mut events_at_progress = run.world().events();
         while !self.is_finished_by(&run.first) {
             let now = run.now();
@@ -86,11 +116,11 @@ impl TopologyRun {
                 return None;
             }
             run.advance(now + STEP);
-            if run.first.progress.advanced_at > now {
+            if run.first.progress.advanced_at > now || now < self.cluster.world.now() {
                 events_at_progress = run.world().events();
             }
         }
-        Some(run.now().since(self.cluster.world.now()))
+        Some(run)
     }
 
     /// Whether a trial has done all work of this run's deployment, and has broken no invariant.
@@ -107,7 +137,13 @@ impl TopologyRun {
     }
 
     /// Describes the overload, and repeats the run with other settings until it finishes.
-    fn find_remedy(&self, mut limits: Vec<JobLimit>, has_failed: HasFailed) -> Overload {
+    fn find_remedy(&self, backlog: Backlog) -> Overload {
+        let is_pending = backlog == Backlog::Pending;
+        let before = if is_pending { self.progress.exceeded } else { LimitCounts::default() };
+        let mut limits = before.exceeded_since(&self.cluster);
+        let is_cured = |trial: &Self| {
+            self.is_finished_by(trial) && (is_pending || trial.exceeded_limits().is_empty())
+        };
         let mut setup = Setup::clone(&self.cluster.setup);
         setup.plan.faults.truncate(self.cluster.own_faults);
         let mut restarts = self.cluster.restarts();
@@ -121,15 +157,14 @@ impl TopologyRun {
             bottleneck: self.resources.while_stuck.bottleneck(),
             ..Overload::default()
         };
-        if limits.is_empty() {
+        if overload.exceeded.is_empty() {
             return overload;
         }
         if limits.contains(&JobLimit::CheckpointTimeout)
             && matches!(overload.bottleneck, Some(Bottleneck::Task(_)))
-            && let Some(trial) = unaligned(&setup).and_then(|setup| Self::repeat(setup, has_failed))
-            && self.is_finished_by(&trial)
+            && let Some(trial) = unaligned(&setup).and_then(Self::repeat)
+            && is_cured(&trial)
             && trial.shortfall.is_none()
-            && !has_failed(&trial)
         {
             overload.remedy.push("checkpoint.alignment=unaligned".into());
             return overload;
@@ -138,12 +173,12 @@ impl TopologyRun {
             let mut raised = setup.clone();
             let changes =
                 Vec::from_iter(limits.iter().flat_map(|limit| limit.raise(&mut raised, factor)));
-            let Some(trial) = Self::repeat(raised, has_failed) else { break };
+            let Some(trial) = Self::repeat(raised) else { break };
             if let Some(shortfall) = trial.severe_shortfall() {
                 (overload.shortfall, overload.bottleneck) = (Some(shortfall), shortfall.bottleneck);
                 break;
             }
-            if self.is_finished_by(&trial) && !has_failed(&trial) {
+            if is_cured(&trial) {
                 overload.remedy.extend(changes.iter().map(|(key, value)| format!("{key}={value}")));
                 break;
             }
@@ -156,22 +191,22 @@ impl TopologyRun {
     }
 
     /// Runs a job from its start, for its timing only. Returns `None` if it panics.
-    pub(in crate::run) fn repeat(mut setup: Setup, has_failed: HasFailed) -> Option<TopologyRun> {
-        setup.record = RecordOptions::default();
+    pub(in crate::run) fn repeat(setup: Setup) -> Option<TopologyRun> {
         let ended = catch_unwind(AssertUnwindSafe(|| {
-            let mut run = Run::start(setup);
-            baseline::keep_only_timing(&mut run.first);
-            run.for_each_topology(|job| job.is_trial = true);
-            while run.advance(run.next_sample.max(run.now() + STEP)) {
-                if has_failed(&run.first) {
-                    return run.first;
-                }
-            }
+            let mut run = start_trial(setup);
+            while run.advance(Instant::FAR) {}
             run.first.measure_shortfall();
             run.first
         }));
         ended.ok()
     }
+}
+
+fn start_trial(setup: Setup) -> Run {
+    let mut run = Run::start(Setup { record: RecordOptions::default(), ..setup });
+    baseline::keep_only_timing(&mut run.first);
+    run.for_each_topology(|job| job.is_trial = true);
+    run
 }
 
 /// Returns the setup with barriers that overtake data, if that is a valid change.

@@ -1,5 +1,5 @@
-//! Measures the rate of a job that advances more slowly than its input arrives. A shortfall excuses
-//! no standstill.
+//! Measures the rate of a job that advances more slowly than its input arrives. A shortfall proves
+//! no overload: it starts the test of progress, and gives the rates for the report.
 
 use stormglass_api::ids::TaskId;
 use stormglass_sim::time::{Instant, Span};
@@ -13,7 +13,7 @@ use crate::run::topology_run::TopologyRun;
 /// An input that arrives within less than this time is a burst. The job need not keep up with its
 /// rate.
 const MAX_BURST: Span = Span::secs(1);
-/// Delay at the end of the input from which a growing backlog is more than a warning.
+/// Delay at the end of the input from which a growing backlog is tested.
 const MAX_DELAY: Span = Span::secs(60);
 
 impl TopologyRun {
@@ -34,13 +34,17 @@ impl TopologyRun {
         self.is_rate_measured = apparent.is_some() || may_hide_growth;
         self.shortfall = apparent;
         if self.is_rate_measured && self.cluster.setup.has_faults() {
-            let control =
-                Self::repeat(Setup::clone(&self.cluster.setup).without_faults(), |_| false);
+            let control = Self::repeat(Setup::clone(&self.cluster.setup).without_faults());
             self.shortfall = control.and_then(|control| control.shortfall);
         }
     }
 
-    /// Returns a shortfall that is more than a warning. It ends the run.
+    pub(super) fn is_far_behind(&self) -> bool {
+        let growth = self.cluster.world.watcher().metrics.backlog.growth();
+        growth.is_some_and(|growth| growth.age >= MAX_DELAY)
+    }
+
+    /// Returns a shortfall that calls for the test of progress.
     pub(in crate::run) fn severe_shortfall(&self) -> Option<Shortfall> {
         self.shortfall.filter(|shortfall| !shortfall.is_tolerable)
     }
@@ -78,7 +82,7 @@ impl TopologyRun {
             most: by_growth.max(overall),
             arrive,
             bottleneck: self.resources.during_input.bottleneck(),
-            is_tolerable: is_finished && (has_own_limit || growth.age < MAX_DELAY),
+            is_tolerable: is_finished && (has_own_limit || !self.is_far_behind()),
         })
     }
 }

@@ -64,7 +64,7 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         Probe::BarrierOvertook | Probe::CheckpointSubsumed => {
             barriers && checkpoint.max_concurrent > 1
         }
-        Probe::FailuresNotTolerated => checkpoint.tolerated_failures.is_some(),
+        Probe::FailuresNotTolerated => scenario.tolerated_failures().is_some(),
         Probe::SavepointRestored => {
             has_operation(|operation| matches!(operation, Operation::Savepoint {}))
         }

@@ -40,6 +40,13 @@ const INCREMENTAL: &[&str] = &[
     "input.words.vocabulary=2000",
 ];
 
+/// The disk of one of four stores hangs for good.
+const HANGING_STORE: &[&str] = &[
+    "cluster.stores=4",
+    "store.replication=3",
+    "input={ rate='5/s', words={ count=100, vocabulary=30 } }",
+    "fault=[{ at='30%', stall-disk={ who='store', for='forever' } }]",
+];
 /// State is rebuilt from the input.
 const REPLAY: &[&str] = &["draw=[]", "guarantee=at-least-once", "recovery=replay"];
 /// Disables the scenario's random choices, which leaves a quorum of three nodes.
@@ -103,8 +110,61 @@ const FIRST_BIDS: &str = "topology.query='SELECT auction, price FROM (\
 /// A file sink whose files stay open across checkpoints.
 const PART_FILES: &[&str] =
     &["topology.services.publish=out", "services.out={ kind='file-sink', roll-interval='5s' }"];
+/// The leader of a sink's partition replicates records, and crashes before its answer.
+const UNANSWERED_SINK: &[&str] = &[
+    "topology.services.publish=out",
+    "topology.sinks.publish=idempotent",
+    "services.out={ kind='kafka', nodes=3, partitions=5 }",
+    "input={ rate='50/s', words={ count=600, vocabulary=30 } }",
+    "fault=[{ at='4s', stall-disk={ who='out-2', for='2s' } }, \
+     { at='5s', crash={ who='out-2', down='2s' } }]",
+];
+/// Tasks commit on three brokers, whose answers to each other are late.
+const CHANGELOG_BROKERS: &[&str] = &[
+    "recovery=changelog",
+    "topology.services.publish=out",
+    "services.out={ kind='kafka', nodes=3 }",
+    "input={ rate='10/s', words={ count=60, vocabulary=30 } }",
+    "fault=[{ at='2s', slow-link={ from='out-1', to='out-2', extra='700ms', for='2s' } }]",
+];
+/// A sink leaves an open transaction on three brokers.
+const SINK_BROKERS: &[&str] = &[
+    "topology.services.publish=out",
+    "services.out={ kind='kafka', nodes=3 }",
+    "input={ rate='50/s', words={ count=600, vocabulary=30 } }",
+    "fault=[{ at='50%', crash.who='worker-of:publish' }]",
+];
 /// A table sink.
 const TABLE_FORMAT: &[&str] = &["topology.services.publish=out", "services.out.kind=table-format"];
+/// A table sink upserts the words that were seen an odd number of times, and deletes the others.
+const KEYED_TABLE: &[&str] = &[
+    "submit=[]",
+    "topology={ name='odd', upserts=['publish'], services.publish='out', \
+     sql='CREATE TABLE input (word STRING)', \
+     query='SELECT word, COUNT(*) n FROM input GROUP BY word HAVING MOD(COUNT(*), 2) = 1' }",
+    "services.out={ kind='table-format', file-rows=7 }",
+    "input={ rate='100/s', words={ count=600, vocabulary=30 } }",
+    "fault=[{ at='20%..70%', crash.who='worker' }]",
+];
+/// A job upserts and looks up rows that another one upserts in transactions.
+const FOREIGN_ROWS: &[&str] = &[
+    "topology.name=known-words",
+    "services.receiver.kind=postgres",
+    "input={ rate='50/s', words={ count=300, vocabulary=9 } }",
+    "fault=[{ at='20%..70%', crash={ who='receiver', down='1s' } }]",
+    "submit=[{ scenario='word-count', at='0s', settings=['services.receiver.kind=postgres', \
+     'topology.upserts=[\"publish\"]', 'checkpoint.interval=200ms', 'input.rate=50/s', \
+     'input.words.count=300'] }]",
+];
+/// Two jobs upsert the same rows of a database, the first in transactions.
+const SHARED_ROWS: &[&str] = &[
+    "topology.upserts=['publish']",
+    "services.receiver.kind=postgres",
+    "input={ rate='50/s', words={ count=200, vocabulary=9 } }",
+    "fault=[{ at='20%..70%', crash.who='worker' }]",
+    "submit=[{ scenario='word-count', at='50%', settings=['services.receiver.kind=postgres', \
+     'topology.sinks.publish=idempotent', 'input.rate=20/s', 'input.words.count=200'] }]",
+];
 /// The tasks of the spout are members of a consumer group with the protocol of KIP-848.
 const CONSUMER_GROUP: &[&str] = &[
     "guarantee=at-least-once",
@@ -114,6 +174,12 @@ const CONSUMER_GROUP: &[&str] = &[
 ];
 /// Some events are behind the watermark, and some also behind the allowed lateness.
 const LATE_EVENTS: &[&str] = &["input.generator.name=late"];
+/// Several micro-batches are in flight, and one of them times out.
+const PIPELINED: &[&str] = &[
+    "checkpoint={ interval = '20ms', timeout = '1s', max-concurrent = 4 }",
+    "input.words.count=1500",
+    "fault=[{ at = '40%', pause = { who = 'store', for = '1500ms' } }]",
+];
 /// Records are read in micro-batches.
 const BATCHES: &[&str] = &["draw=[]", "recovery=micro-batches"];
 /// Offsets are committed before their records are emitted.
@@ -133,6 +199,10 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(task::bugs::IN_FLIGHT_BEHIND in "overtaken" breaks LegalOrder),
     bug!(task::bugs::LATE_BARRIER_ENDS_PERSISTING in "overtaken" breaks ConsistentCut),
     bug!(worker::bugs::STALE_TASKS_KEPT in "owners" breaks SingleOwner),
+    bug!(checkpoint_store::bugs::PING_HIDES_DISK in "word-count" with HANGING_STORE,
+        breaks Progress),
+    bug!(coordinator::bugs::DROPPED_WORKER_FORGOTTEN in "owners"
+        with &["fault=[]", "operation=[{ at='10%', rebalance.workers=1 }]"], breaks SingleOwner),
     bug!(task::bugs::UNREADABLE_FORGOTTEN in "unreadable" breaks RestoreLatest),
     bug!(barriers::bugs::UNKNOWN_OUTCOME_DELETED in "unknown" breaks DurableFiles | RestoreLatest),
     bug!(task::bugs::OPERATOR_STATE_LOST in "states"
@@ -348,6 +418,14 @@ pub(super) const ROWS: &[Bug] = &[
         breaks ServiceRules | NoDuplicate),
     bug!(table_format::bugs::LOST_RACE_IGNORED in "word-count" with TABLE_FORMAT,
         breaks NoLoss | Progress),
+    bug!(table_format::bugs::FILES_MERGED_BACKWARDS in "shared-cluster" with KEYED_TABLE,
+        breaks OutputEqualsOracle),
+    bug!(table_format::bugs::DELETES_NOT_MERGED in "shared-cluster" with KEYED_TABLE,
+        breaks OutputEqualsOracle),
+    bug!(services::bugs::LAST_LOCKS_KEPT in "word-count" with SHARED_ROWS, breaks Progress),
+    bug!(services::bugs::LOCKS_IGNORED in "shared-cluster" with FOREIGN_ROWS, breaks ServiceRules),
+    bug!(postgres::bugs::OWN_ROWS_CACHED in "shared-cluster" with FOREIGN_ROWS,
+        breaks ServiceRules),
     bug!(postgres::bugs::CONFLICT_IGNORED in "database" breaks NoLoss | OutputEqualsOracle),
     bug!(postgres::bugs::STANDBY_ANSWERS in "look-ups" breaks AcknowledgedRows),
     bug!(cassandra::bugs::EMPTY_REPLICA_ANSWERS in "table"
@@ -371,7 +449,27 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(task::bugs::LATE_ANCHOR_IGNORED in "swarm-lookups" breaks NoLoss),
     bug!(task::bugs::ACKED_ON_RETURN in "swarm-lookups" breaks NoLoss),
     bug!(micro_batches::bugs::BATCH_RENUMBERED in "batches" breaks NoDuplicate),
+    bug!(micro_batches::bugs::FAILED_BATCH_PASSED in "batches" with PIPELINED,
+        breaks Tolerance | NoLoss | Progress),
+    bug!(micro_batches::bugs::NEXT_BATCH_PERSISTED in "batches" with PIPELINED,
+        breaks VisibleOnlyWhenComplete),
     bug!(task::bugs::BATCH_END_FORGOTTEN in "batches" breaks NoLoss),
+    bug!(task::bugs::ONE_STATE_PER_EXECUTOR in "topics"
+        with &["rescaled-from.count=2", "topology.executors.count=1", "input.words.count=2000"],
+        breaks OutputEqualsOracle),
+    bug!(coordinator::bugs::RESCALE_AWAITS_CHECKPOINT in "topics" with &[
+            "rescaled-from.count=1",
+            "fault=[]",
+            "cluster.worker-start-timeout=500ms",
+            "input={ rate='20/s', words={ count=500 } }",
+        ],
+        breaks Rebalance),
+    bug!(changelog::bugs::LOST_TASK_KEEPS_STATE in "topics" with &[
+            "services.broker={ kind='kafka', group.max-poll-interval='1s' }",
+            "input.words.count=2000",
+            "fault=[{ at='40%', slow-cpu={ who='worker-of:count', factor=50, for='3s' } }]",
+        ],
+        breaks OutputEqualsOracle | LegalOrder | NoDuplicate | NoLoss),
     bug!(changelog::bugs::UNCOMMITTED_KEPT in "topics" with &[
             "state.backend=log",
             // The worker's messages are lost, and then it crashes.
@@ -429,6 +527,12 @@ pub(super) const ROWS: &[Bug] = &[
         with &["input.retention=3s", "fault.1.crash.down=6s"], breaks NoLoss),
     bug!(kafka::bugs::ASSIGNED_BEFORE_REVOKED in "word-count" with CONSUMER_GROUP,
         breaks ServiceRules),
+    bug!(kafka::bugs::RETRY_APPENDED_AGAIN in "word-count" with UNANSWERED_SINK,
+        breaks NoDuplicate | OutputEqualsOracle | NoLoss),
+    bug!(kafka::bugs::ABORT_MARKER_SKIPPED in "word-count" with SINK_BROKERS,
+        breaks NoLoss | Progress),
+    bug!(kafka::bugs::COMMIT_COMPLETED_TWICE in "word-count" with CHANGELOG_BROKERS,
+        breaks NoDuplicate | LegalOrder | OutputEqualsOracle),
     bug!(kafka::bugs::NEWEST_RECORD_COMPACTED in "accounts" breaks OutputEqualsOracle),
     bug!(operators::bugs::TOMBSTONE_IGNORED in "accounts" breaks OperatorEqualsSpecification),
     bug!(operators::bugs::EVENTS_APPLIED_TWICE in "operators" breaks OperatorEqualsSpecification),

@@ -128,8 +128,7 @@ findings! {
         "gave {component} {found:executor} after a rebalance to {requested}",
     /// A generation continues though its workers or executors were changed.
     NotRebalanced { generation: Generation, waited: Span }:
-        "still completes checkpoints of generation {generation:#}, {waited} after a change of \
-        workers or executors",
+        "still runs generation {generation:#}, {waited} after a change of workers or executors",
 
     [Operations]
     /// A leader ignores a request of the operator. Requests are numbered from 1.

@@ -105,6 +105,25 @@ fn work_waits_for_a_core() {
 }
 
 #[test]
+fn a_thread_that_works_in_steps_occupies_one_core() {
+    let mut lab = World::new(1, reliable_network(), Log::default());
+    lab.add_machine(MachineSpec { cores: 2, ..MachineSpec::default() });
+    lab.boot(
+        A,
+        actor(|_, lane, event, cx| match event {
+            Event::Start => (1..=2).for_each(|lane| cx.post(Lane(lane), numbered(0))),
+            Event::Posted { .. } if lane != Lane(0) => {
+                (0..4).for_each(|_| cx.spend(lane, Span::millis(10)));
+                cx.post(Lane(0), numbered(u64::from(lane.0)));
+            }
+            _ => {}
+        }),
+    );
+    lab.run_until(ms(40));
+    assert_eq!(lab.received(A), [0, 0, 1, 2]);
+}
+
+#[test]
 fn a_thread_that_has_slept_gets_a_turn_for_short_work() {
     let mut lab = World::new(1, reliable_network(), Log::default());
     lab.add_machine(MachineSpec { cores: 1, ..MachineSpec::default() });

@@ -7,7 +7,9 @@ use serde_json::{Value as Json, json};
 use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId, Txid};
 use stormglass_cluster::micro_batches::batch_ends::BatchEnds;
 use stormglass_cluster::micro_batches::batch_sums::OpenSums;
+use stormglass_cluster::micro_batches::spouts::SpoutKind;
 use stormglass_cluster::micro_batches::sum_tables::SumTables;
+use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::sums::{BatchUpdate, Sum};
 
 use super::{kind, output_fields, stored};
@@ -99,7 +101,10 @@ pub(crate) fn replay(case: &Json) -> (Vec<Json>, Option<usize>) {
             break;
         }
         let parts = play.read(base, checkpoint);
-        if play.batch == 0 || play.process(&parts).and_then(|()| play.store(&parts, base)).is_some()
+        let barrier =
+            Barrier { checkpoint, base, kind: Default::default(), alignment: Default::default() };
+        if play.batch == 0
+            || play.process(&parts).and_then(|()| play.store(&parts, barrier)).is_some()
         {
             let ends = play.ends.iter().flat_map(BatchEnds::next_end).copied().collect();
             (base, completed) = (Some(checkpoint), (play.positions.clone(), ends));
@@ -117,7 +122,7 @@ pub(crate) fn replay(case: &Json) -> (Vec<Json>, Option<usize>) {
 fn sums<'r>(rows: impl IntoIterator<Item = &'r Row>) -> Vec<(u64, Sum)> {
     let mut sums = OpenSums::default();
     rows.into_iter().for_each(|(key, number)| sums.add(*key, *number));
-    sums.end_batch(None).1
+    sums.end_batch(None)
 }
 
 fn total(rows: &[Row]) -> Sum {
@@ -214,7 +219,7 @@ impl Replayer<'_> {
     }
 
     /// Stores the batch and emits the new values.
-    fn store(&mut self, parts: &[Vec<Row>], base: Option<CheckpointId>) -> Option<()> {
+    fn store(&mut self, parts: &[Vec<Row>], barrier: Barrier) -> Option<()> {
         let fields = output_fields(self.case);
         if !fields.contains("stores") {
             return Some(());
@@ -224,7 +229,9 @@ impl Replayer<'_> {
             Some(key) => self.sums.add(key as u64, total(&parts.concat()).value),
             None => parts.iter().flatten().for_each(|(key, number)| self.sums.add(*key, *number)),
         }
-        let ((batch, sums), kind) = (self.sums.end_batch(base), kind(self.case));
+        let (sums, kind) = (self.sums.end_batch(barrier.base), kind(self.case));
+        let spout = if self.ends.is_some() { SpoutKind::Transactional } else { SpoutKind::Opaque };
+        let batch = spout.txid(barrier);
         self.txids.push(batch);
         self.txids.dedup();
         let (before, update) = (self.tables.clone(), BatchUpdate { task: SINK, batch, kind, sums });

@@ -1,5 +1,7 @@
 //! Topologies are deactivated, activated and killed while they run.
 
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// An input of 12 s.
@@ -51,4 +53,62 @@ fn a_crash_of_a_shared_service_strikes_all_topologies() {
     let outcome = setup(&scenario("shared-cluster", &[input, &submit, fault]), 1).run();
     assert_holds(&outcome);
     assert!(!outcome.restarts.is_empty() && outcome.submitted[0].restarts > 0);
+}
+
+/// Runs a job that upserts in transactions into `db`, and one that upserts the same words at once
+/// into `service`, where each takes `write_time`.
+fn two_writers(service: &str, write_time: &str, rate: u32, faults: &str) -> RunOutcome {
+    let submit = format!(
+        "submit=[{{ scenario = 'word-count', at = '5%', settings = [\
+         'services.{service}.kind=postgres', 'services.{service}.write-time={write_time}', \
+         'topology.services.publish={service}', 'topology.sinks.publish=idempotent', \
+         'input.rate={rate}/s', 'input.words.count={}'] }}]",
+        6 * rate
+    );
+    let settings = [
+        "topology={ name = 'word-count', upserts = ['publish'], services.publish = 'db' }",
+        "services.db.kind=postgres",
+        "input={ rate = '40/s', words.count = 240 }",
+        "checkpoint.interval=500ms",
+        &submit,
+        faults,
+    ];
+    let outcome = setup(&scenario("word-count", &settings), 1).run();
+    assert_holds(&outcome);
+    outcome
+}
+
+/// The sink hangs between its checkpoint and its commit.
+#[test]
+fn a_prepared_transaction_holds_up_the_writes_of_another_job() {
+    let pause = "fault=[{ on = { event = 'checkpoint-completed', since = '20%' }, \
+        pause = { who = 'worker-of:publish', for = '2s' } }]";
+    let has_waited = |service| {
+        format!("{:?}", two_writers(service, "0s", 40, pause).warnings).contains("LockWait")
+    };
+    assert!(has_waited("db"));
+    assert!(!has_waited("other"));
+}
+
+/// The machine has idle cores, so only the common thread of the server can delay the commits.
+#[test]
+fn the_load_of_one_job_delays_the_other() {
+    let latency = |service| two_writers(service, "400ms", 2, "fault=[]").flow.latency.p50;
+    assert!(latency("db") > latency("other") + Span::millis(100));
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn a_deadlock_of_two_jobs_is_named_and_ends_with_a_restart() {
+    let job = [
+        "topology.upserts=['publish']",
+        "services.receiver={ kind = 'postgres', write-time = '20ms' }",
+        "input={ rate = '40/s', words.count = 240 }",
+    ];
+    let submit = format!("submit=[{{ scenario = 'word-count', at = '0s', settings = {job:?} }}]");
+    let mut settings = [&job[..], &[submit.as_str(), "fault=[]"]].concat();
+    let stuck = setup(&scenario("word-count", &settings), 1).run();
+    assert!(format!("{:?}", stuck.warnings).contains("LockNotReleased"));
+    settings.push("checkpoint.tolerated-failures=0");
+    assert_holds(&setup(&scenario("word-count", &settings), 1).run());
 }

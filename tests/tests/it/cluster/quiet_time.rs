@@ -160,6 +160,18 @@ fn a_long_sample_skips_despite_losses_and_says_so() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
+fn a_worker_that_has_left_keeps_no_new_leader_from_being_quiet() {
+    let text = "name = 'job'
+        topology.name = 'word-count'
+        cluster = { workers = 2, coordinators = 1 }
+        input = { rate = '4/h', words = { count = 4, vocabulary = 3 } }
+        operation = [{ at = '20%', leave.who = 'supervisor-2' }]
+        fault = [{ at = '21%', crash = { who = 'leader', down = '100ms' } }]";
+    assert!(skipped_percent(&setup_of(text, 1, true).run()) >= 70);
+}
+
+#[test]
 fn a_network_that_loses_heartbeats_is_never_quiet() {
     let text = WORDS.replace("= 8", "= 3") + "network.loss = '1%'";
     assert!(setup_of(&text, 1, true).run().quiet.is_empty());
@@ -201,7 +213,7 @@ fn assert_only_random_rows_differ(fast: &RunOutcome, full: &[RunOutcome]) {
 fn stretched_generated_jobs_have_the_same_results() {
     let (mut jobs, mut skipping, mut equal) = (0, 0, 0);
     for seed in range_from_env("QUIET_JOBS", 0..30) {
-        let text = stretched(&GeneratedJob::draw(seed));
+        let text = stretched(&GeneratedJob::draw_among(seed, &|_| true));
         // These clusters are never idle and healthy.
         if ["chaos", "clients", "queries.", "network.loss"].iter().any(|key| text.contains(key)) {
             continue;

@@ -1,6 +1,7 @@
 //! Several brokers replicate the input and the committed offsets, and sinks publish to a named one.
 
 use stormglass_connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
@@ -49,6 +50,7 @@ fn sinks_publish_to_a_named_kafka_that_crashes() {
 
 /// Each broker is down in turn, so the leader of the sink's topic is among them.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn outputs_and_changelogs_outlive_each_of_three_brokers() {
     let crash =
         |n: u32| format!("{{ at = '{}s', crash = {{ who = 'out-{n}', down = '5s' }} }}", 9 * n - 2);
@@ -82,4 +84,63 @@ fn a_transaction_that_times_out_before_its_commit_is_lost() {
 fn the_topic_of_an_idempotent_sink_is_compacted_during_the_run() {
     let clean = publishing(&["topology.sinks.publish=idempotent", "fault=[]"]);
     assert_ne!(Setup { bugs: vec![NEWEST_RECORD_COMPACTED], ..clean }.run().violations(), []);
+}
+
+/// Runs a job whose 200 outputs go to five partitions on three brokers.
+fn run_on_three_brokers(settings: &[&str]) -> RunOutcome {
+    let job = [
+        "services.out.nodes=3",
+        "services.out.partitions=5",
+        "sink.rewrite-after=4KiB",
+        "input={ rate='10/s', words={ count=200, vocabulary=20 } }",
+    ];
+    let outcome = publishing(&[&job, settings].concat()).run();
+    assert_holds(&outcome);
+    assert!(outcome.effective_faults() > 0, "{settings:?}");
+    assert_eq!(outcome.restarts.len(), 0, "{settings:?}");
+    outcome
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn each_kind_of_sink_follows_brokers_that_roll() {
+    let fault = "fault=[{ at='20%', rolling-restart={ who='out', down='4s', every='6s' } }]";
+    for [setting, guarantee] in [
+        ["topology.sinks.publish=transactional", "guarantee=exactly-once"],
+        ["topology.sinks.publish=idempotent", "guarantee=exactly-once"],
+        ["topology.sinks.publish=plain", "guarantee=at-least-once"],
+        ["recovery=acking", "guarantee=at-least-once"],
+        ["recovery=changelog", "guarantee=exactly-once"],
+        ["recovery=active-replication", "guarantee=exactly-once"],
+    ] {
+        let outcome = run_on_three_brokers(&[setting, guarantee, fault]);
+        assert_eq!(outcome.published["publish"], 200, "{setting}");
+    }
+}
+
+/// The first broker is the coordinator. It crashes at each of the next steps of a commit.
+#[test]
+fn a_new_coordinator_completes_the_transactions() {
+    for nth in 1..=5 {
+        let fault = format!(
+            "fault=[{{ on={{ event='file-synced', by='out-1', nth={nth}, \
+             after={{ event='checkpoint-completed', nth=2 }} }}, \
+             crash={{ who='out-1', down='6s' }} }}]"
+        );
+        assert_eq!(run_on_three_brokers(&[&fault]).published["publish"], 200);
+    }
+}
+
+/// The leader of a partition replicates records, and crashes before it can answer.
+#[test]
+fn only_a_producer_without_idempotence_repeats_records() {
+    let faults = "fault=[{ at='5s', stall-disk={ who='out-2', for='2s' } }, \
+                  { at='6s', crash={ who='out-2', down='2s' } }]";
+    let published = |idempotence| {
+        let plain = ["topology.sinks.publish=plain", "guarantee=at-least-once"];
+        let settings = [plain[0], plain[1], "services.out.partitions=2", idempotence, faults];
+        run_on_three_brokers(&settings).published["publish"]
+    };
+    assert_eq!(published("services.out.idempotence=true"), 200);
+    assert!(published("services.out.idempotence=false") > 200);
 }

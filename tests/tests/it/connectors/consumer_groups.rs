@@ -115,7 +115,10 @@ fn the_checker_finds_a_partition_that_is_assigned_before_it_is_revoked() {
 
 #[test]
 fn settings_that_cannot_work_are_refused() {
-    let refused: [(&[&str], &str); 4] = [
+    let refused: [(&[&str], &str); 7] = [
+        (&["recovery=changelog", "services.events.group.heartbeat-interval=2s"], "group.session"),
+        (&["recovery=changelog", CONSUMER_PROTOCOL], "assigns whole tasks"),
+        (&["recovery=changelog", "cluster.heartbeat-timeout=9s"], "sessions detect failures"),
         (&["recovery=micro-batches"], "Flink"),
         (&["recovery=replay"], "Flink"),
         (&["services.events.group.heartbeat-interval=1s"], "group.session-timeout"),
@@ -124,5 +127,76 @@ fn settings_that_cannot_work_are_refused() {
     for (settings, reason) in refused {
         let error = prepare(settings).map(drop).unwrap_err();
         assert!(error.contains(reason), "{error}");
+    }
+}
+
+/// A backlog of 12 records for each task, of which 5 fill a poll interval.
+const SLOW_RECORDS: &str = r#"
+    name = "slow-records"
+    recovery = "changelog"
+    input = { rate = "1/s", partitions = 2, for = "40s", backlog = "24s", service = "events" }
+    cluster.workers = 2
+    services.events = { kind = "kafka", group.max-poll-interval = "5s" }
+
+    [topology]
+    name = "slow-records"
+    vertices.read.tasks = 2
+    vertices.judge = { tasks = 2, inputs.read = "forward", wait = "1s" }
+"#;
+
+fn run_slow_records(settings: &[&str]) -> RunOutcome {
+    let scenario = Scenario::parse_with(SLOW_RECORDS, "", settings).unwrap();
+    stormglass_tests::runs::setup(&Arc::new(scenario), 1).run()
+}
+
+#[test]
+fn with_changelogs_a_thread_leaves_only_if_its_records_outlast_the_poll_interval() {
+    let cases: [(&[&str], bool); 6] = [
+        (&["flow.fetch=4", "changelog.hand-over=6s", "rescaled-from.read=1"], false),
+        (&[], true),
+        (&["changelog.commit-interval=0s"], true),
+        (&["flow.fetch=4"], false),
+        (&["flow.fetch=4", "changelog.commit-interval=8s"], false),
+        (&["services.events.group.max-poll-interval=15s"], false),
+    ];
+    for (settings, leaves) in cases {
+        let outcome = run_slow_records(settings);
+        assert_holds(&outcome);
+        let is_warned = outcome.warnings.iter().any(|warning| warning.name() == "group-left");
+        assert_eq!(is_warned, leaves, "{settings:?}");
+    }
+}
+
+#[test]
+fn with_changelogs_a_record_that_outlasts_the_poll_interval_is_never_committed() {
+    let outcome = run_slow_records(&["services.events.group.max-poll-interval=900ms"]);
+    assert_eq!(outcome.published.values().sum::<u64>(), 0);
+    let reason = format!("{:?}", outcome.unjudged());
+    assert!(reason.contains("services.events.group.max-poll-interval="), "{reason}");
+}
+
+#[test]
+fn with_changelogs_the_tasks_of_a_crashed_member_wait_for_the_end_of_its_session() {
+    let crash = "fault=[{ at='20%', crash.who='worker-of:count' }]";
+    for seconds in [4, 8] {
+        let session = format!("services.events.group.session-timeout={seconds}s");
+        let settings = ["recovery=changelog", "guarantee=exactly-once", crash, &session];
+        let outcome = prepare(&settings).unwrap().run();
+        assert_holds(&outcome);
+        let downtime = outcome.restarts[0].downtime().as_secs_f64();
+        assert!((downtime - f64::from(seconds)).abs() < 1.5, "{downtime}");
+    }
+}
+
+#[test]
+fn with_changelogs_any_task_may_leave_in_the_middle_of_a_poll() {
+    let pauses = "fault=[{ on={ event='executed', nth='1..1500' }, times=9, \
+        pause={ who='it', for='1200ms' } }]";
+    let session = "services.events.group.session-timeout=6s";
+    for standbys in ["changelog.standby-replicas=0", "changelog.standby-replicas=1"] {
+        let settings = ["recovery=changelog", "guarantee=exactly-once", session, standbys, pauses];
+        let outcome = prepare(&settings).unwrap().run();
+        assert_holds(&outcome);
+        assert!(hits(&outcome, Probe::PartitionsLost) > 3, "{standbys}");
     }
 }

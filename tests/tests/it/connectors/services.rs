@@ -3,7 +3,9 @@
 use stormglass_api::planted::PlantedBug;
 use stormglass_connectors::{part_files, table_format};
 use stormglass_format::budget::LossProof;
+use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_tests::generated;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::Invariant;
@@ -71,6 +73,51 @@ const TABLE: &str = "{ kind = 'table-format', file-rows = 7 }";
 fn a_table_has_each_record_once() {
     assert_exactly_once(TABLE, &[]);
     assert_exactly_once(TABLE, &["checkpoint.interval=20ms", "checkpoint.max-concurrent=3"]);
+}
+
+/// Keeps the words that were seen an odd number of times.
+fn odd_words(service: &str, more: &[&str], bugs: &[PlantedBug]) -> RunOutcome {
+    let topology = "topology={ name = 'odd', services.publish = 'out', \
+        parallelism.publish = 2, sql = 'CREATE TABLE input (word STRING)', \
+        query = 'SELECT word, COUNT(*) n FROM input GROUP BY word HAVING MOD(COUNT(*), 2) = 1' }";
+    let service = format!("services.out={service}");
+    let mut settings = vec![topology, &service, "submit=[]", FAULTS];
+    settings.extend(["input.rate=40/s", "input.words.count=400", "checkpoint.interval=500ms"]);
+    settings.extend(more);
+    let mut setup = setup(&scenario("shared-cluster", &settings), 1);
+    setup.bugs.extend(bugs);
+    setup.run()
+}
+
+const UPSERTS: &str = "topology.upserts=['publish']";
+
+#[test]
+fn a_topology_upserts_in_transactions_or_idempotently() {
+    assert_exactly_once(TABLE, &[UPSERTS]);
+    assert_exactly_once("{ kind = 'postgres' }", &[UPSERTS]);
+    assert_holds(&run(TABLE, &["topology.sinks.publish=idempotent"], &[], 1));
+}
+
+#[test]
+fn a_changelog_deletes_rows_of_a_table() {
+    for sink in [UPSERTS, "topology.sinks.publish=idempotent"] {
+        let outcome = odd_words(TABLE, &[sink], &[]);
+        assert_holds(&outcome);
+        assert!(outcome.checked(CheckKind::FinalRows));
+        let bug = table_format::bugs::DELETES_NOT_MERGED;
+        let outcome = odd_words(TABLE, &[sink, "fault=[]"], &[bug]);
+        assert!(!outcome.violations().is_empty(), "{sink}");
+    }
+}
+
+#[test]
+fn upserts_keep_their_order_across_a_rescale() {
+    let upgrade = "operation=[{ at = '40%', upgrade.parallelism.publish = 3 }]";
+    for service in [TABLE, "{ kind = 'postgres' }"] {
+        let outcome = odd_words(service, &[UPSERTS, upgrade], &[]);
+        assert_holds(&outcome);
+        assert!(outcome.checked(CheckKind::FinalRows));
+    }
 }
 
 /// Returns the number of rows in the table after operations, without periodic checkpoints.
@@ -152,4 +199,55 @@ fn the_log_of_a_service_is_proved_to_be_gone() {
     let loss = outcome.fates.harms().next().expect("outputs are lost");
     let [LossProof::Outputs { log }] = &loss.proofs[..] else { panic!("{loss:?}") };
     assert_eq!((log.file.0.as_str(), log.fault), ("out/transactions.log", Some(1)));
+}
+
+/// Asserts that no generated job breaks that has one of these features.
+fn assert_generated(sink: &str, services: &[&str], wanted: &[Feature]) {
+    const JOBS: usize = 25;
+    let is_allowed = |(dimension, name): Feature| match dimension {
+        "run" => name != "long and calm",
+        "sink" => [sink, "as it is"].contains(&name),
+        "sink service" => name == "receiver" || services.contains(&name),
+        _ => true,
+    };
+    let jobs = (1_000..2_000).map(|seed| GeneratedJob::draw_among(seed, &is_allowed));
+    let fitting = jobs.filter(|job| wanted.iter().any(|feature| job.features.contains(feature)));
+    let (mut compared, mut broken) = (0, Vec::new());
+    for job in fitting.take(JOBS) {
+        let outcome = generated::setup_of(&job, &[]).unwrap().run();
+        println!(
+            "seed {}: {}, {} other jobs",
+            job.seed,
+            outcome.summary(),
+            outcome.submitted.len()
+        );
+        compared += usize::from(outcome.checked(CheckKind::FinalRows));
+        if !outcome.violations().is_empty() {
+            broken.push(format!("# seed {}\n{}", job.seed, job.text()));
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.concat());
+    assert!(compared * 4 >= JOBS, "{compared} of {JOBS}");
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn generated_jobs_upsert_in_transactions() {
+    let service = "upserts in transactions";
+    assert_generated("transactional", &[service], &[("sink service", service)]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn generated_jobs_merge_and_share_tables() {
+    let wanted = [("sink service", "merged table"), ("other jobs", "shared table")];
+    assert_generated("idempotent", &["merged table", "postgres"], &wanted);
+}
+
+#[test]
+fn look_ups_of_upserts_in_transactions_are_refused() {
+    let database = "services.receiver.kind=postgres";
+    let settings = ["submit=[]", "topology.name=known-words", database, UPSERTS];
+    let refusal = scenario("shared-cluster", &settings).topology(&Default::default()).err();
+    assert!(refusal.unwrap().to_string().contains("upserts there in transactions"));
 }

@@ -198,3 +198,21 @@ fn ignored_settings_of_the_writer_get_a_warning() {
     let names: Vec<_> = outcome.warnings.iter().map(|warning| warning.name()).collect();
     assert!(names.contains(&"upstream-setting-unused"), "{names:?}");
 }
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn a_topic_is_read_from_partitions_whose_leaders_change() {
+    let brokers = "'services.out.kind=kafka', 'services.out.nodes=3', \
+        'topology.services.publish=out', \
+        \"fault=[{ at='40%', crash={ who='out-2', down='1s' } }]\"";
+    for writer in [
+        "'recovery=checkpoints'",
+        "'recovery=changelog'",
+        "'topology.sinks.publish=idempotent'",
+        "'topology.sinks.publish=plain', 'guarantee=at-least-once'",
+    ] {
+        let outcome = copy_words(&format!("{brokers}, {writer}"), &[]).run();
+        assert_holds(&outcome);
+        assert_eq!(outcome.published["publish"], WORDS, "{writer}");
+    }
+}

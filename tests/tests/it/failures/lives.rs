@@ -88,7 +88,7 @@ fn each_row_leads_to_the_records_of_the_deployment_that_wrote_it() {
 fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
     let (mut complaints, mut traced) = (Vec::new(), 0);
     for seed in range_from_env("TRACED_JOBS", 130..200) {
-        let setup = setup_of(&GeneratedJob::draw(seed), &[]).unwrap();
+        let setup = setup_of(&GeneratedJob::draw_among(seed, &|_| true), &[]).unwrap();
         let (plain, outcome) = (setup.clone().run(), lives::traced(setup.clone()).run());
         assert_eq!((plain.digest, &plain.findings), (outcome.digest, &outcome.findings), "{seed}");
         let (scenario, topology) = (&*setup.scenario, &*setup.topology);

@@ -169,6 +169,51 @@ fn clients_leave_a_broker_that_hangs_or_lacks_its_leader() {
 }
 
 #[test]
+fn kafka_is_said_to_keep_a_leader_whose_disk_hangs() {
+    let outcome = run("stall-disk = { who = 'broker-2', for = 'forever' }", &["cluster.brokers=3"]);
+    assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);
+    let warning = Warning::KafkaKeepsLeader { broker: Name("broker-2".into()) };
+    assert!(outcome.warnings.contains(&warning), "{:?}", outcome.warnings);
+}
+
+#[test]
+fn a_core_needs_a_replica_in_sync() {
+    let faults = "fault=[{ at = '4s', crash = { who = 'broker-1', down = '8s' } }, \
+                  { at = '4s', crash = { who = 'broker-3', down = '8s' } }, \
+                  { at = '10s', crash = { who = 'broker-2', down = 'forever' } }]";
+    let outcome = setup(&job(&["cluster.brokers=3", faults]), 0).run();
+    let proofs = &outcome.unjudged().expect("no broker can take over").proofs;
+    assert_eq!(proofs[..], [LossProof::Core { part: Name("broker".into()) }]);
+}
+
+#[test]
+fn a_broker_that_cannot_shrink_its_in_sync_set_is_replaced() {
+    let faults = "fault=[{ at = '8s', crash = { who = 'broker-2', down = 'forever' } }, \
+                  { at = '8s', cut = { from = 'leader', to = 'broker-1', for = 'forever' } }]";
+    assert_holds(&setup(&job(&["cluster.brokers=3", "cluster.coordinators=3", faults]), 0).run());
+}
+
+/// The first broker hands its partitions to the second, whose only successor is dead.
+#[test]
+fn a_restarted_broker_leaves_no_partition_to_a_dead_one_alone() {
+    let faults = "fault=[{ at = '8s', crash = { who = 'broker-3', down = 'forever' } }, \
+                  { at = '8s', crash = { who = 'broker-1', down = '1s' } }, \
+                  { at = '8s', crash = { who = 'broker-2', down = '2s' } }]";
+    assert_holds(&setup(&job(&["cluster.brokers=3", faults]), 0).run());
+}
+
+#[test]
+fn chaos_takes_a_broker_away() {
+    let east = ["services.east={ kind = 'kafka', nodes = 3 }", "topology.services.publish=east"];
+    let scenario = job(&[east[0], east[1], "cluster.workers=1", "chaos=[{ lasting.faults = 1 }]"]);
+    for seed in 0..4 {
+        let outcome = setup(&scenario, seed).run();
+        assert_holds(&outcome);
+        assert_eq!((outcome.plan.permanent_faults(), outcome.restarts.len()), (1, 0));
+    }
+}
+
+#[test]
 fn a_leader_that_cannot_fence_passes_leadership_on() {
     let faults = "fault=[{ at = '8s', cut = { from = 'leader', to = 'store', for = 'forever' } }, \
                   { at = '9s', crash.who = 'worker' }]";

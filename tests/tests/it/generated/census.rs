@@ -18,6 +18,7 @@ mod operators;
 mod sql;
 
 const JOBS: u64 = 1_000;
+const SEEDS_WITH_TINY_JOBS: u64 = 50;
 const MAX_EXEMPT_PERCENT: usize = 5;
 
 type NamesInJob = fn(&GeneratedJob, &Scenario) -> BTreeSet<String>;
@@ -69,7 +70,8 @@ fn all_that_is_declared_is_drawn_or_exempt() {
         Area::new("operators", operators::declared(), operators::drawn),
         Area::new("faults", faults::declared(), faults::drawn),
     ];
-    for job in (0..JOBS).map(GeneratedJob::draw) {
+    let large = (0..JOBS).map(|number| GeneratedJob::draw_among(number, &|_| true));
+    for job in large.chain((0..SEEDS_WITH_TINY_JOBS).map(GeneratedJob::draw)) {
         let scenario = job.scenario(&[""; 0]).unwrap();
         assert_fits_a_short_input(&scenario, job.seed);
         for area in &mut areas {

@@ -62,8 +62,9 @@ fn refused_spared_tasks_restart_at_the_monitor_tick() {
         "services.east={ kind = 'kafka', nodes = 3 }",
         "topology.services.clean-sink=east",
         "topology.sinks.clean-sink=transactional",
-        "fault=[{ at = '13s', crash.who = 'worker-3' }, \
-         { at = '13s', cut = { from = 'east-1', to = 'coordinator', for = '2s' } }]",
+        "fault=[{ on = { event = 'checkpoint-completed', since = '13s' }, \
+         crash.who = 'worker-3' }, { on = { event = 'checkpoint-completed', since = '13s' }, \
+         cut = { from = 'east-1', to = 'coordinator', for = '2s' } }]",
     ];
     let outcome = setup(&regions(&[&ONE_KILL[..], &settings].concat()), 1).run();
     assert_holds(&outcome);

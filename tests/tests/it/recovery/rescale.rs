@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::task::bugs::OPERATOR_STATE_LOST;
+use stormglass_engine::task::bugs::{ONE_STATE_PER_EXECUTOR, OPERATOR_STATE_LOST};
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -91,5 +91,45 @@ fn a_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
             let settings = ["checkpoint.interval=250ms", cancel.as_str()];
             assert_counts_once(&[state, &settings].concat(), seed);
         }
+    }
+}
+
+const WITHOUT_CHECKPOINTS: [&[&str]; 4] = [
+    &["recovery=changelog"],
+    &["recovery=changelog", "changelog.standby-replicas=1"],
+    &["recovery=active-replication"],
+    &["recovery=stateful-bolts", "guarantee=at-least-once", "checkpoint.interval=300ms"],
+];
+
+/// Four tasks of `count`, which are too much for one thread.
+fn busy_job(recovery: &[&str], settings: &[&str]) -> Setup {
+    let job = [
+        "input={ rate='60/s', words={ count=480, vocabulary=200, skew=0.0 } }",
+        "topology.parallelism={ words = 1, count = 4, publish = 1 }",
+        "topology.cpu.count=25ms",
+        "fault=[]",
+    ];
+    setup(&scenario("word-count", &[&job[..], recovery, settings].concat()), 1)
+}
+
+#[test]
+fn a_running_job_finishes_sooner_with_more_threads() {
+    for recovery in WITHOUT_CHECKPOINTS {
+        let narrow = busy_job(recovery, &["topology.executors.count=1"]).run();
+        let rescaled = busy_job(recovery, &["rescaled-from.count=1"]).run();
+        assert_holds(&rescaled);
+        assert!(rescaled.ended < narrow.ended, "{recovery:?}");
+    }
+}
+
+#[test]
+fn state_follows_its_task_to_fewer_threads_despite_a_crash() {
+    let crash = "fault=[{ at='50%..51%', crash.who='worker-of:count' }]";
+    for recovery in WITHOUT_CHECKPOINTS {
+        let mut job =
+            busy_job(recovery, &["rescaled-from.count=4", "topology.executors.count=2", crash]);
+        assert_holds(&job.clone().run());
+        job.bugs.push(ONE_STATE_PER_EXECUTOR);
+        assert_eq!(job.run().verdict.name(), "broken", "{recovery:?}");
     }
 }

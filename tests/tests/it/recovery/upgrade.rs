@@ -418,3 +418,18 @@ fn rows_that_wait_for_the_clock_in_a_savepoint_are_not_missing() {
         assert_eq!(Vec::from_iter(causes), expected);
     }
 }
+
+#[test]
+fn a_changed_query_is_compared_if_it_would_have_computed_the_restored_state() {
+    for (condition, is_compared) in
+        [("CHAR_LENGTH(word) > 0", true), ("CHAR_LENGTH(word) > 99", false)]
+    {
+        let query = format!(
+            "query = 'SELECT word, COUNT(*) AS n FROM words WHERE {condition} \
+             GROUP BY word'"
+        );
+        let outcome = setup(SQL, &query, &["twins=true"], 1).run();
+        assert_holds(&outcome);
+        assert_eq!(outcome.checked(CheckKind::WholeInput), is_compared, "{:?}", outcome.checks);
+    }
+}

@@ -6,7 +6,7 @@ use stormglass_format::budget::Name;
 use stormglass_harness::text::page::{Style, Terminal};
 use stormglass_runner::verdict::Verdict::{Broken, CouldNotJudge, Hazard, Holds};
 use stormglass_runner::verdict::{Verdict, decide};
-use stormglass_scenarios::outcome::{Cause, Findings, Unjudged, Why};
+use stormglass_scenarios::outcome::{Cause, Findings, RefusedFate, Unjudged, Why};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 use stormglass_verdict::checks::Skipped;
@@ -53,6 +53,13 @@ fn findings(names: &str) -> Findings {
             }
             "hazard" => found(Finding::NoCheckpoints { effects: text() }),
             "random" => found(Finding::RehearsalDiffers { seed: 1 }),
+            "destroyed" => doubt(Cause::OutOfBudget, Why::NeverDisturbed),
+            "overloaded" => doubt(Cause::Overloaded, Why::NeverDisturbed),
+            "own-fate" | "drawn-fate" | "input-fate" => all.refused.push(RefusedFate {
+                hazard: findings("hazard").violations.remove(0),
+                follows_from_input: name == "input-fate",
+                has_own_data: name != "drawn-fate",
+            }),
             "vacuous" => doubt(Cause::Vacuous, Why::NeverDisturbed),
             "other-job" => {
                 doubt(Cause::NotSimulated, Why::NotSimulated { reason: Name(name.into()) })
@@ -73,6 +80,14 @@ fn causes_come_first_and_doubts_void_only_what_rests_on_them() {
         ("", Holds, ""),
         ("vacuous", CouldNotJudge, "vacuous"),
         ("vacuous other-job", CouldNotJudge, "other-job vacuous"),
+        ("own-fate vacuous", Hazard, "hazard vacuous"),
+        ("own-fate hazard", Hazard, "hazard"),
+        ("input-fate stuck", Broken, "stuck"),
+        ("own-fate overloaded", CouldNotJudge, "overloaded"),
+        ("input-fate overloaded", Hazard, "hazard overloaded"),
+        ("own-fate destroyed", Hazard, "hazard destroyed"),
+        ("drawn-fate destroyed", CouldNotJudge, "destroyed"),
+        ("input-fate other-job", CouldNotJudge, "other-job"),
         ("hazard vacuous", Hazard, "hazard vacuous"),
         ("hazard stuck loss random", Broken, "random loss stuck hazard"),
         ("hazard other-job", CouldNotJudge, "other-job"),

@@ -180,9 +180,9 @@ fn a_message_timeout_that_is_too_short_is_named_after_a_rebalance() {
     assert_holds(&run(0, &format!("{job}\nacking.message-timeout = '1min'")));
 }
 
-/// The source reads one file per batch, and the run ends before the sink's files roll.
+/// The source reads one file per batch, and would do so on a faster cluster, too.
 #[test]
-fn outputs_in_an_open_file_of_an_overloaded_job_are_not_lost() {
+fn a_job_that_a_timer_slows_down_runs_to_its_end() {
     let outcome = run(
         0,
         "topology.parallelism = { words = 1, count = 1, publish = 2 }
@@ -195,8 +195,8 @@ fn outputs_in_an_open_file_of_an_overloaded_job_are_not_lost() {
          cluster.writers = 2
          cluster.workers = 2",
     );
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::Overloaded { .. })), "{:#?}", outcome.findings);
+    assert_holds(&outcome);
+    assert!(outcome.warnings.iter().any(|warning| matches!(warning, Warning::FallsBehind { .. })));
 }
 
 /// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.

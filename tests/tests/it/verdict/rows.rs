@@ -171,6 +171,8 @@ fn has_one_result((dimension, name): Feature) -> bool {
         "operators" => name == "order-free",
         "recovery" => ["aligned", "unaligned", "micro-batches", "changelog"].contains(&name),
         "sink" => name == "transactional",
+        // The last row of a key depends on the order.
+        "sink service" => name != "upserts in transactions",
         // No record is late.
         "order" => name != "late",
         "watermarks" => name == "bounded",

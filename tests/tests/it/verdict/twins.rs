@@ -1,6 +1,13 @@
 //! Operations and shortcuts equal their twins.
 
-use stormglass_format::scenario::{Operation, StartFrom, StopMode};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
+use stormglass_format::scenario::{Operation, Scenario, StartFrom, StopMode};
 use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -8,12 +15,13 @@ use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::planted_bugs;
 use stormglass_tests::generated;
-use stormglass_tests::runs::{assert_holds, range_from_env, scenario, setup};
+use stormglass_tests::runs::{assert_holds, range_from_env, scenario, setup, setup_with};
 use stormglass_tests::self_test::first_broken;
 use stormglass_tests::sources::root;
 use stormglass_topologies::Registry;
+use stormglass_topologies::words::Words;
 use stormglass_verdict::checks::CheckKind;
-use stormglass_verdict::finding::Invariant;
+use stormglass_verdict::finding::{Finding, Invariant};
 
 /// Runs a scenario without and with twins. Both hold, and have the same events.
 fn without_and_with(name: &str, settings: &[&str]) -> [RunOutcome; 2] {
@@ -91,6 +99,82 @@ fn a_sampled_audit_equals_that_of_all_keys() {
     assert_eq!(outcomes.map(|outcome| outcome.checked(CheckKind::SampledAudit)), [true, false]);
 }
 
+/// Counts the calls of all its copies, so that a twin differs from the run before it.
+#[derive(Clone, Debug)]
+struct Shared(Arc<AtomicI64>, fn(i64) -> i64);
+
+impl Bolt for Shared {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["number"]);
+    }
+    fn execute(&mut self, _: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        cx.emit(&[self.1(self.0.fetch_add(1, Ordering::Relaxed)).into()]);
+        Ok(())
+    }
+}
+
+fn shared(output: fn(i64) -> i64) -> TopologyBuilder {
+    let mut builder = TopologyBuilder::new("shared");
+    builder.spout("words", Words, 1);
+    builder.bolt("shared", Shared(Arc::default(), output), 1).shuffle("words");
+    builder.sink("publish", 1).shuffle("shared");
+    builder
+}
+
+fn small_job(settings: &[&str]) -> Setup {
+    let text = "name = 'job'\ntwins = true\ninput = { rate = '30/s', words.count = 120 }";
+    let registry = Registry::default()
+        .with("counts-calls", || shared(|calls| calls))
+        .with("fails-once", || shared(|calls| if calls == 0 { panic!("once") } else { 0 }));
+    setup_with(&Scenario::parse_with(text, "job", settings).unwrap().into(), &registry, 0)
+}
+
+fn difference(setup: Setup) -> Finding {
+    let outcome = setup.run();
+    let found = outcome.violations().iter().find(|it| it.invariant() == Invariant::EqualsTwin);
+    found.unwrap_or_else(|| panic!("{:?}", outcome.findings)).finding.clone()
+}
+
+const CRASH: &str = "fault=[{ at='2s', crash.who='worker-1' }]";
+const VERTICES: &str = "topology={ name='job', vertices.read.tasks=1, \
+                        vertices.sum={ inputs.read='hash', cpu='5ms' } }";
+
+#[test]
+fn a_branch_that_shares_memory_with_its_run_differs() {
+    let setup = small_job(&["topology.name=counts-calls", CRASH]);
+    assert!(matches!(difference(setup), Finding::BranchDiffers { .. }));
+}
+
+#[test]
+fn a_sample_that_alone_fails_differs() {
+    let setup = small_job(&["topology.name=fails-once", "audit=sample"]);
+    assert_eq!(difference(setup), Finding::SampleDiffers { seed: 0 });
+}
+
+#[test]
+fn a_branch_of_a_study_equals_a_whole_run() {
+    // With an operation, the run has no other branch.
+    let savepoint = "operation=[{ at='3s', savepoint={} }]";
+    let vertices = small_job(&[VERTICES, CRASH, savepoint]);
+    let outcome = vertices.clone().run();
+    assert_holds(&outcome);
+    assert!(outcome.checked(CheckKind::Twin));
+    let topology = small_job(&["topology.name=counts-calls"]).topology;
+    assert!(matches!(difference(Setup { topology, ..vertices }), Finding::BranchDiffers { .. }));
+}
+
+#[test]
+fn a_scale_that_leaves_cpu_times_as_they_are_differs() {
+    let mut setup = small_job(&["topology.name=word-count", "scale=2"]);
+    for setup in [setup.clone(), small_job(&[VERTICES, "scale=2"])] {
+        let outcome = setup.run();
+        assert_holds(&outcome);
+        assert!(outcome.checked(CheckKind::Twin));
+    }
+    setup.scale_twins[0].topology = Arc::clone(&setup.scale_twins[1].topology);
+    assert!(matches!(difference(setup), Finding::ScaleDiffers { percent: 45..55, .. }));
+}
+
 #[test]
 fn the_guide_names_the_twin_of_each_operation() {
     let page = std::fs::read_to_string(root().join("reports/guide/find-a-bug.md")).unwrap();
@@ -130,6 +214,7 @@ fn assert_compared(features: &[Feature], check: CheckKind) {
 
 const QUIET: &[Feature] = &[("run", "long and calm"), ("waits", "quiet")];
 const ANY_FAULTS: Feature = ("run", "any faults");
+const SHIPPED: Feature = ("job", "shipped");
 const TOPOLOGY: Feature = ("job", "topology");
 
 #[test]
@@ -156,6 +241,25 @@ fn changed_generated_jobs_meet_their_twins() {
     let order_free = [ANY_FAULTS, TOPOLOGY, ("operators", "order-free"), ("recovery", "aligned")];
     let features = [&order_free[..], &[("operation", "upgrade")]].concat();
     assert_compared(&features, CheckKind::AnyOrder);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn scaled_generated_jobs_meet_their_twins() {
+    assert_compared(&[SHIPPED, ("shipped topology", "word-count")], CheckKind::Twin);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn generated_jobs_with_a_new_query_meet_their_twins() {
+    let query = [SHIPPED, ("shipped topology", "word-query"), ("new query", "filtered")];
+    assert_compared(&[&query[..], &[ANY_FAULTS]].concat(), CheckKind::WholeInput);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn generated_jobs_of_vertices_meet_their_twins() {
+    assert_compared(&[ANY_FAULTS, SHIPPED, ("shipped topology", "vertices")], CheckKind::Twin);
 }
 
 fn assert_generated_jobs_catch(bug: &str, features: &[Feature], text: &str) {

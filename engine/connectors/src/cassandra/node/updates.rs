@@ -128,8 +128,10 @@ impl TableNode {
     /// Starts the prepare phase with a ballot higher than `above`.
     fn prepare(&mut self, write: ConditionalWrite, above: i64, cx: &mut Cx) {
         let now = (cx.wall_clock().nanos() / 1_000) as i64;
-        let ballot = now.max(above / BALLOTS_PER_MICRO + 1) * BALLOTS_PER_MICRO
+        let ballot = now.max(above.max(self.last_ballot) / BALLOTS_PER_MICRO + 1)
+            * BALLOTS_PER_MICRO
             + i64::from(self.table.index_of(cx.me()).unwrap_or_default());
+        self.last_ballot = ballot;
         let body = TableRequest::Prepare(write.row, ballot);
         let next = ConditionalWrite { ballot, proposed: None, newest: None, ..write };
         self.ask_for_votes(next, body, cx);

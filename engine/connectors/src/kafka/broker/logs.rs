@@ -2,8 +2,8 @@
 //!
 //! The first logs are the partitions of the input. Their batches share the records of the
 //! [`InputLog`], so journal and replication carry only offsets, and are charged for the records.
-//! The last log is the [request log](super::requests), if jobs write to the broker. A snapshot
-//! replaces its older entries, and the journal is then written anew.
+//! The others are the [request logs](super::requests), if jobs write to the broker. Snapshots
+//! replace their older entries, and the journal is then written anew.
 //!
 //! A sole broker leaves the input in memory, as Kafka leaves it in the page cache. After a crash,
 //! the producers send it again.
@@ -122,8 +122,8 @@ pub(super) struct LogSetup<'a> {
     /// Partitions of the input that lie in this service.
     pub(super) partitions: Vec<Partition>,
     pub(super) retention: Option<Span>,
-    /// Number of the request log at the controller, if there is such a log.
-    pub(super) requests: Option<Partition>,
+    /// Numbers of the request logs at the controller.
+    pub(super) requests: Vec<Partition>,
     /// Size of new entries at which a snapshot replaces them.
     pub(super) snapshot_after: Size,
     pub(super) is_replicated: bool,
@@ -141,6 +141,8 @@ struct HostedLog {
     durable_end: u64,
     /// Value of `durable_end` after the sync in progress.
     syncing_end: u64,
+    /// The state at the start of a request log, unless that is offset 0.
+    snapshot: Option<Arc<StateSnapshot>>,
 }
 
 /// The simulated producer of an input partition, which numbers its records by their offsets.
@@ -165,8 +167,6 @@ pub(super) struct BrokerLogs {
     journal: Option<Journal>,
     /// Changes for the next sync, each with the index of its log.
     unsynced: Vec<(u16, LogChange)>,
-    /// The state at the start of the request log, unless that is offset 0.
-    snapshot: Option<Arc<StateSnapshot>>,
     snapshot_after: u64,
     /// Size of the entries since the last snapshot.
     entry_bytes: u64,
@@ -209,6 +209,7 @@ impl BrokerLogs {
                     is_journaled,
                     durable_end: 0,
                     syncing_end: 0,
+                    snapshot: None,
                 });
             }
         }
@@ -224,7 +225,6 @@ impl BrokerLogs {
             has_retention: retention.is_some(),
             next_cleanup_at: Instant::ZERO,
             unsynced: Vec::new(),
-            snapshot: None,
             snapshot_after: setup.snapshot_after.0,
             entry_bytes: 0,
             is_rewrite_due: false,
@@ -351,25 +351,29 @@ impl BrokerLogs {
         offset
     }
 
-    /// Appends an entry to the request log as the leader, and returns its offset.
-    pub(super) fn append_entry(&mut self, entry: &Arc<Entry>, now: Instant) -> u64 {
+    /// Appends an entry to a request log as the leader, and returns its offset.
+    pub(super) fn append_entry(&mut self, at: usize, entry: &Arc<Entry>, now: Instant) -> u64 {
         self.entry_bytes += entry.size(0..1);
         let records = ProducedRecords::Shared(shared(entry, 1, entry.at));
         let batch = ProducerBatch { producer: None, transaction: None, records };
-        self.append(self.input_count(), &batch, now)
+        self.append(at, &batch, now)
     }
 
-    /// Returns the entries of the request log in a range of offsets.
-    pub(super) fn entries(&self, offsets: Range<u64>) -> impl Iterator<Item = (u64, &Entry)> {
-        let log = self.log(self.input_count());
+    /// Returns the entries of a request log in a range of offsets.
+    pub(super) fn entries(
+        &self,
+        at: usize,
+        offsets: Range<u64>,
+    ) -> impl Iterator<Item = (u64, &Entry)> {
+        let log = self.log(at);
         (offsets.start..offsets.end.min(log.end())).filter_map(move |offset| {
             let batch = log.batch_from(offset).filter(|batch| batch.base_offset == offset)?;
             Some((offset, batch.shared()?))
         })
     }
 
-    pub(super) const fn snapshot(&self) -> Option<&Arc<StateSnapshot>> {
-        self.snapshot.as_ref()
+    pub(super) fn snapshot(&self, at: usize) -> Option<&Arc<StateSnapshot>> {
+        self.logs[at].snapshot.as_ref()
     }
 
     /// Whether the new entries are larger than the limit, and than the journal was after the last
@@ -380,11 +384,15 @@ impl BrokerLogs {
     }
 
     /// Replaces the entries before an offset by the state after them.
-    pub(super) fn set_snapshot(&mut self, offset: u64, snapshot: StateSnapshot, cx: &mut Cx) {
-        let name = self.name(self.input_count()).clone();
+    pub(super) fn set_snapshot(&mut self, at: usize, offset: u64, snapshot: StateSnapshot) {
+        let name = self.name(at).clone();
         self.topics.delete_records(&name, Some(offset)).expect("applied entries are readable");
-        (self.snapshot, self.entry_bytes, self.is_rewrite_due) =
-            (Some(Arc::new(snapshot)), 0, true);
+        self.logs[at].snapshot = Some(Arc::new(snapshot));
+    }
+
+    /// Replaces the journal, after new snapshots.
+    pub(super) fn rewrite(&mut self, cx: &mut Cx) {
+        (self.entry_bytes, self.is_rewrite_due) = (0, true);
         self.clean_up(cx);
         self.sync(cx);
     }
@@ -399,7 +407,7 @@ impl BrokerLogs {
         let mut changes = Vec::new();
         for at in (0..self.logs.len()).filter(|at| self.logs[*at].is_journaled) {
             let (log, start) = (self.log(at), self.readable(at).start);
-            let snapshot = self.snapshot.clone().filter(|_| at == self.input_count());
+            let snapshot = self.logs[at].snapshot.clone();
             changes.push((at as u16, LogChange::RestartAt(start, log.epochs().into(), snapshot)));
             let batches = log.batches_from(start).flatten();
             changes.extend(batches.map(|batch| (at as u16, LogChange::Append(batch.into()))));
@@ -457,7 +465,7 @@ impl BrokerLogs {
             LogChange::RestartAt(start, epochs, snapshot) => {
                 log.restart_at(start, &epochs, now);
                 if snapshot.is_some() {
-                    (self.snapshot, self.entry_bytes) = (snapshot, 0);
+                    (hosted.snapshot, self.entry_bytes) = (snapshot, 0);
                 }
             }
         }

@@ -46,8 +46,15 @@ const MAX_LAG: Span = Span::secs(5);
 pub(super) const SESSION_TIMEOUT: Span = Span::secs(3);
 /// Time without its leader after which a follower makes its readers try another broker.
 const MAX_STALENESS: Span = Span::secs(30);
+/// Time without an answer of the controller after which a leader falls silent, so that a follower
+/// takes over. Kafka's controller fences such a broker.
+const CONTROLLER_TIMEOUT: Span = Span::secs(30);
+/// Time after which a restarted leader continues, if no other replica has taken over.
+const SUCCESSOR_TIMEOUT: Span = Span::secs(30);
 /// Interval between a leader's heartbeats.
 const HEARTBEAT: Span = Span::millis(500);
+/// Maximum time between two resends to a follower that answers but does not advance.
+const MAX_BACKOFF: Span = Span::secs(8);
 /// Time for which a leader batches records for its followers.
 const LINGER: Span = Span::millis(10);
 
@@ -123,7 +130,7 @@ enum ReplicaRole {
         is_reconciled: bool,
     },
     /// An earlier incarnation was the leader in the current epoch.
-    Resigning,
+    Resigning { since: Instant },
 }
 
 /// A leader's view of one follower.
@@ -137,6 +144,8 @@ struct Follower {
     caught_up_at: Instant,
     /// Time of the last progress, or of the last resend for lack of it.
     waiting_since: Instant,
+    /// Time from then until the next resend. Doubles with each one.
+    backoff: Span,
     /// End of the records that were last sent again.
     resent: u64,
     /// Highest log end at which the follower has missed a message since the last resend.
@@ -158,6 +167,7 @@ pub(super) struct ReplicaManager {
     me: usize,
     partitions: Vec<PartitionReplica>,
     request: PendingRequest,
+    requested_at: Instant,
     /// Timer of the next tick, and its time.
     tick: Option<(TimerId, Instant)>,
 }
@@ -175,12 +185,17 @@ impl ReplicaManager {
             me: setup.member.into(),
             partitions: (0..logs.count()).map(replica).collect(),
             request: PendingRequest::new(Arc::clone(setup.cluster)),
+            requested_at: Instant::ZERO,
             tick: None,
         }
     }
 
     pub(super) fn is_leader(&self, at: usize) -> bool {
         matches!(self.partitions[at].role, ReplicaRole::Leader { .. })
+    }
+
+    pub(super) fn leadership(&self, at: usize) -> Option<LeaderAndIsr> {
+        self.partitions[at].leadership
     }
 
     /// Whether the leader of a fetched partition has been silent for [`MAX_STALENESS`].
@@ -220,7 +235,9 @@ impl ReplicaManager {
             ends.push((logs.partition(at), logs.log(at).end()));
         }
         logs.sync(cx);
-        self.others().for_each(|broker| self.replicate(broker, logs, cx));
+        if !self.request.is_busy() || cx.now().since(self.requested_at) < CONTROLLER_TIMEOUT {
+            self.others().for_each(|broker| self.replicate(broker, logs, cx));
+        }
         self.ask_controller(cx);
         self.refresh_leadership(cx);
         let next = logs.input().next_arrival(&ends, cx.elapsed()).unwrap_or(HEARTBEAT);
@@ -237,7 +254,7 @@ impl ReplicaManager {
                     && self.others().all(|broker| followers[broker].durable_end == Some(end))
             }
             ReplicaRole::Follower { is_reconciled, .. } => *is_reconciled,
-            ReplicaRole::Resigning => false,
+            ReplicaRole::Resigning { .. } => false,
         };
         !self.request.is_busy() && self.partitions.iter().enumerate().all(is_replicated)
     }
@@ -253,7 +270,7 @@ impl ReplicaManager {
                     }
                 }
                 ReplicaRole::Follower { leader_seen_at, .. } => *leader_seen_at += length,
-                ReplicaRole::Resigning => {}
+                ReplicaRole::Resigning { .. } => {}
             }
         }
     }
@@ -284,11 +301,14 @@ impl ReplicaManager {
             let from = match follower.durable_end {
                 // A follower receives no records until it has reported its end offset.
                 None => log.end(),
-                // Resend the records that did not arrive, at most once per heartbeat.
+                // Resend the records that did not arrive. A follower that has been silent since
+                // the last resend is down, or still receives it.
                 Some(end)
                     if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2
-                        && cx.now().since(follower.waiting_since) >= HEARTBEAT =>
+                        && cx.now().since(follower.waiting_since) >= follower.backoff
+                        && follower.last_contact >= follower.waiting_since =>
                 {
+                    follower.backoff = MAX_BACKOFF.min(follower.backoff * 2);
                     follower.waiting_since = cx.now();
                     end
                 }
@@ -301,14 +321,14 @@ impl ReplicaManager {
             }
             follower.sent = log.end();
             let log_start = logs.readable(at).start;
-            let needs_snapshot = at == logs.input_count() && from < log_start;
+            let needs_snapshot = at >= logs.input_count() && from < log_start;
             let batches = log.batches_from(from.max(log_start)).flatten();
             updates.push(LeaderUpdate {
                 partition: logs.partition(at),
                 leadership,
                 epochs: log.epochs().to_vec(),
                 log_start,
-                snapshot: logs.snapshot().filter(|_| needs_snapshot).cloned(),
+                snapshot: logs.snapshot(at).filter(|_| needs_snapshot).cloned(),
                 high_watermark: replica.committed,
                 from,
                 batches: batches.map(BatchImage::from).collect(),
@@ -333,7 +353,7 @@ impl ReplicaManager {
         }
     }
 
-    fn send(&self, broker: usize, message: Replication, cx: &mut Cx) {
+    pub(super) fn send(&self, broker: usize, message: impl MessageBody, cx: &mut Cx) {
         cx.send(self.brokers[broker], Message::service(ClientId::SERVICE, message));
     }
 
@@ -416,7 +436,7 @@ impl ReplicaManager {
                 if follower.durable_end.is_none() {
                     follower.sent = end;
                 } else if follower.durable_end < Some(end) {
-                    follower.waiting_since = cx.now();
+                    (follower.waiting_since, follower.backoff) = (cx.now(), HEARTBEAT);
                 }
                 (follower.durable_end, follower.last_contact) = (Some(end), cx.now());
                 if end >= logs.durable_end(at) {
@@ -447,7 +467,7 @@ impl ReplicaManager {
             return;
         }
         if before.is_none() && cx.incarnation() > 1 {
-            replica.role = ReplicaRole::Resigning;
+            replica.role = ReplicaRole::Resigning { since: now };
             return;
         }
         logs.log_mut(at).begin_epoch(new.epoch);
@@ -460,6 +480,7 @@ impl ReplicaManager {
             gap: None,
             resent: 0,
             waiting_since: now,
+            backoff: HEARTBEAT,
         };
         let followers = vec![follower; self.brokers.len()];
         replica.role = ReplicaRole::Leader { epoch_start, proposed_isr: 0, followers };
@@ -535,7 +556,11 @@ impl ReplicaManager {
                 elect(self.me)
             }
             ReplicaRole::Follower { .. } => current,
-            ReplicaRole::Resigning => {
+            // The only other in-sync replica may be dead. If not, it takes over by itself.
+            ReplicaRole::Resigning { since } if current.in_sync.count_ones() == 2 => {
+                if now.since(*since) > SUCCESSOR_TIMEOUT { elect(self.me) } else { current }
+            }
+            ReplicaRole::Resigning { .. } => {
                 elect(self.others().find(|broker| current.is_in_sync(*broker)).unwrap_or(self.me))
             }
         }
@@ -586,6 +611,7 @@ impl ReplicaManager {
             Command::AlterPartition { partition: self.partitions[at].partition, expected, new };
         let number = self.request.next_number(cx);
         let request = ClientRequest { number, operation: ClientOperation::Command(command) };
+        self.requested_at = cx.now();
         self.request.start(request, Instant::FAR, cx);
     }
 
@@ -611,7 +637,7 @@ impl ReplicaManager {
         if let ReplicaRole::Leader { proposed_isr, .. } = &mut replica.role {
             *proposed_isr = 0;
         }
-        let was_resigning = matches!(replica.role, ReplicaRole::Resigning);
+        let was_resigning = matches!(replica.role, ReplicaRole::Resigning { .. });
         if replica.leadership.is_none_or(|known| known.epoch <= leadership.epoch) {
             self.apply_leadership(at, leadership, logs, cx);
         }

@@ -1,5 +1,4 @@
-//! The request log, which stands for Kafka's `__consumer_offsets`, its `__transaction_state` and
-//! the partitions that jobs write. Kafka spreads those over the brokers; here they have one leader.
+//! A request log: that of the coordinator, a task or a [partition](crate::kafka::layout).
 //!
 //! The leader appends each request as an entry. Every broker applies the entries below its high
 //! watermark to its [`BrokerState`], and the leader then replies. Reads are logged too, with their
@@ -24,19 +23,24 @@ use stormglass_cluster::message::service::{ClientId, Envelope};
 use stormglass_cluster::message::topics::{ChangePacket, ChangelogRequest};
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{CloseReason, ConnId, Lane, TimerId};
+use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
 
 use super::logs::{BrokerLogs, to_millis};
 use super::replicas::SESSION_TIMEOUT;
 use crate::kafka::group::members::HostedMembers;
 use crate::kafka::group::{GroupReply, GroupRequest};
-use crate::kafka::sink::{SinkReply, SinkRequest};
-use crate::kafka::state::entry::{Entry, Reporter, StateChange};
-use crate::kafka::state::{BrokerState, EntryResult};
+use crate::kafka::messages::{LogReply, SinkReply, SinkRequest, TransactionalId};
+use crate::kafka::state::BrokerState;
+use crate::kafka::state::entry::{Entry, LogRequest, Reporter, StateChange};
 
 /// Time for which a committed entry proves that its broker still leads. No follower that has the
 /// entry begins an election before then.
 const LEASE: Span = Span(SESSION_TIMEOUT.0 * 9 / 10);
+/// Time after which an unconfirmed marker is sent again.
+const MARKER_RETRY: Span = Span::millis(400);
+/// Records are sent again after twice the time before, up to this one.
+const MAX_FORWARD_RETRY: Span = Span::secs(8);
 /// Timer token of the next transaction timeout.
 const EXPIRY_TOKEN: u64 = u64::MAX - 1;
 
@@ -60,7 +64,7 @@ pub(super) struct RequestLog {
     /// CPU time to accept one record.
     record_cpu: Span,
     /// Offset of the first entry that is not applied.
-    applied: u64,
+    pub(super) applied: u64,
     /// Offset of the last snapshot that was restored as a test. It doubles, to limit the cost.
     verified: u64,
     /// Whether this broker leads, and has reported the state at `applied`.
@@ -69,6 +73,14 @@ pub(super) struct RequestLog {
     /// Connections that have sent requests. They are closed when this broker stops leading.
     clients: Vec<ConnId>,
     expiry_timer: Option<TimerId>,
+    /// Time at which each unconfirmed marker was last sent to its log.
+    sent_markers: SortedMap<(TransactionalId, u16), Instant>,
+    /// For each log: the first record that was last sent to it, when, and the time to its retry.
+    sent_records: SortedMap<u16, (u64, Instant, Span)>,
+    /// Answers to commits, which wait for the markers.
+    commit_replies: Vec<(ConnId, ClientId, LogReply)>,
+    /// Requests to the leaders of other logs, which may be lost.
+    pub(super) outbox: Vec<LogRequest>,
 }
 
 impl RequestLog {
@@ -92,12 +104,16 @@ impl RequestLog {
             own_entries: VecDeque::new(),
             clients: Vec::new(),
             expiry_timer: None,
+            sent_markers: SortedMap::new(),
+            sent_records: SortedMap::new(),
+            commit_replies: Vec::new(),
+            outbox: Vec::new(),
         }
     }
 
     pub(super) fn newest_generation(&self, logs: &BrokerLogs) -> Generation {
         let foreign_end = self.own_entries.front().map_or(u64::MAX, |own| own.offset);
-        let foreign = logs.entries(self.applied..foreign_end);
+        let foreign = logs.entries(self.log, self.applied..foreign_end);
         foreign.map(|(_, entry)| entry.generation).fold(self.state.generation, Ord::max)
     }
 
@@ -127,6 +143,8 @@ impl RequestLog {
                 return replies.write(conn, Message::service(client, busy), cx);
             }
             StateChange::of_sink(request, &self.state.cluster)
+        } else if let Some(LogRequest { change, .. }) = request.body() {
+            change.clone()
         } else if let Some(request) = request.body::<Offsets>() {
             if let Some(members) = &mut self.members
                 && request.request == OffsetsRequest::Commit
@@ -166,7 +184,7 @@ impl RequestLog {
         self.append(change, Some((conn, request)), logs, cx);
     }
 
-    fn append(
+    pub(super) fn append(
         &mut self,
         change: StateChange,
         request: Option<(ConnId, Arc<Envelope>)>,
@@ -177,13 +195,8 @@ impl RequestLog {
             request.as_ref().map_or(ClientId::SERVICE, |(_, request)| request.client);
         let (now, reported) = (cx.elapsed(), if self.is_reported { self.applied } else { 0 });
         let entry = Entry { at: to_millis(now), reported, task, generation, change };
-        let offset = logs.append_entry(&Arc::new(entry), now);
+        let offset = logs.append_entry(self.log, &Arc::new(entry), now);
         self.own_entries.push_back(OwnEntry { offset, appended_at: now, request });
-    }
-
-    /// Logs the end of the topic that another job reads, as the leader.
-    pub(super) fn seal(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
-        self.append(StateChange::Seal, None, logs, cx);
     }
 
     pub(super) fn on_skip(&mut self, length: Span) {
@@ -198,14 +211,14 @@ impl RequestLog {
         self.expiry_timer = None;
     }
 
-    /// Applies the entries below the high watermark. Returns whether it has appended one.
+    /// Applies the entries below the high watermark.
     pub(super) fn advance(
         &mut self,
         is_leader: bool,
         logs: &mut BrokerLogs,
         replies: &mut Replies,
         cx: &mut Cx,
-    ) -> bool {
+    ) {
         if !is_leader {
             self.own_entries.clear();
             self.disconnect(replies, cx);
@@ -213,16 +226,11 @@ impl RequestLog {
         let readable = logs.readable(self.log);
         if self.applied < readable.start || self.applied > logs.log(self.log).end() {
             self.state = (*self.empty_state).clone();
-            logs.snapshot().into_iter().for_each(|snapshot| self.state.restore(snapshot));
+            logs.snapshot(self.log).into_iter().for_each(|snapshot| self.state.restore(snapshot));
             self.applied = readable.start;
         }
-        // Once the lease is over, a successor may have reported these entries. They then wait until
-        // a new entry commits in time, which proves that this broker still leads.
-        let newest = self.own_entries.iter().take_while(|own| own.offset < readable.end).last();
-        let is_late = self.is_replicated
-            && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE);
-        if self.applied < readable.end && !is_late {
-            for (offset, entry) in logs.entries(self.applied..readable.end) {
+        if self.applied < readable.end && !self.is_late(readable.end, cx) {
+            for (offset, entry) in logs.entries(self.log, self.applied..readable.end) {
                 self.apply(offset, entry, logs.input(), replies, cx);
             }
             self.state.send_updates(replies, cx);
@@ -230,18 +238,71 @@ impl RequestLog {
         if !self.is_replicated {
             self.report_state(cx);
         }
-        // Another job may read any record again, so the entries of its topic stay.
-        if logs.is_snapshot_due() && self.state.read_topic().is_none() {
-            let snapshot = self.state.snapshot(cx);
-            if self.applied >= 2 * self.verified {
-                self.verified = self.applied;
-                (*self.empty_state).clone().assert_restores(&snapshot);
-            }
-            logs.set_snapshot(self.applied, snapshot, cx);
+        if self.is_replicated && self.is_reported {
+            self.complete_transactions(replies, cx);
+            self.forward_records(cx.elapsed());
         }
+    }
+
+    /// Whether the lease of the entries before `end` is over, so that a successor may have reported
+    /// them. They then wait until a new entry commits in time, which proves that this broker leads.
+    fn is_late(&self, end: u64, cx: &mut Cx) -> bool {
+        let newest = self.own_entries.iter().take_while(|own| own.offset < end).last();
+        self.is_replicated && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE)
+    }
+
+    /// Sends the markers that are due, and answers the commits whose markers are written.
+    fn complete_transactions(&mut self, replies: &mut Replies, cx: &mut Cx) {
+        let (participants, now) = (self.state.participants(), cx.elapsed());
+        self.sent_markers.retain(|_, sent_at| now.since(*sent_at) < MARKER_RETRY);
+        let mut due = Vec::new();
+        for (id, log) in participants.unwritten() {
+            if !self.sent_markers.contains_key(&(id, log)) {
+                self.sent_markers.insert((id, log), now);
+                due.push(log);
+            }
+        }
+        for log in ascending(due) {
+            let change = StateChange::WriteMarkers(self.applied, participants.unfinished(log));
+            self.outbox.push(LogRequest { log, change });
+        }
+        let answered = self.commit_replies.extract_if(.., |(_, client, _)| {
+            let mut unwritten = participants.unwritten();
+            !unwritten.any(|(id, _)| id.task == client.task || id.generation < client.generation)
+        });
+        for (conn, client, reply) in answered {
+            replies.write(conn, Message::service(client, reply), cx);
+        }
+    }
+
+    fn forward_records(&mut self, now: Instant) {
+        for (log, first, records) in self.state.forwards.unconfirmed() {
+            let retry = match self.sent_records.get(&log).filter(|(sent, ..)| *sent == first) {
+                Some(&(_, sent_at, retry)) if now.since(sent_at) < retry => continue,
+                Some(&(.., retry)) => (retry * 2).min(MAX_FORWARD_RETRY),
+                None => MARKER_RETRY,
+            };
+            self.sent_records.insert(log, (first, now, retry));
+            let change = StateChange::Forward(self.state.log.number, first, records.to_vec());
+            self.outbox.push(LogRequest { log, change });
+        }
+    }
+
+    pub(super) fn take_snapshot(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
+        let snapshot = self.state.snapshot(cx);
+        if self.applied >= 2 * self.verified {
+            self.verified = self.applied;
+            (*self.empty_state).clone().assert_restores(&snapshot);
+        }
+        logs.set_snapshot(self.log, self.applied, snapshot);
+    }
+
+    /// Appends an empty entry if the leader needs one, and returns whether it has.
+    pub(super) fn append_if_due(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) -> bool {
         let is_due = match self.own_entries.back() {
-            Some(last) => is_late && last.offset < readable.end,
-            None => is_leader && self.is_entry_due(cx),
+            // A committed entry remains only if it is late.
+            Some(last) => last.offset < logs.readable(self.log).end,
+            None => self.is_entry_due(cx),
         };
         if is_due {
             self.append(StateChange::Nothing, None, logs, cx);
@@ -269,6 +330,7 @@ impl RequestLog {
     /// Closes the connections of all clients, which may have missed a reply.
     fn disconnect(&mut self, replies: &mut Replies, cx: &mut Cx) {
         self.is_reported = false;
+        self.commit_replies.clear();
         self.members.iter_mut().for_each(HostedMembers::clear);
         for conn in self.clients.drain(..) {
             replies.forget(conn);
@@ -293,10 +355,22 @@ impl RequestLog {
         let from = request.as_ref().map(|(conn, _)| *conn);
         let result = self.state.apply(offset, entry, from, &mut Reporter { cx, is_on: is_own });
         self.applied = offset + 1;
+        if is_own {
+            self.outbox.extend(self.state.confirm(entry));
+        }
         let Some((conn, request)) = request else { return };
         let client = request.client;
-        if let Some(request) = request.body::<SinkRequest>() {
-            if let Some(reply) = sink_reply(request, result) {
+        if let StateChange::Sequenced { sequence, .. } = entry.change {
+            let reply = LogReply { log: self.state.log.number, sequence, result };
+            if entry.change.is_commit() {
+                self.commit_replies.push((conn, client, reply));
+            } else {
+                replies.write(conn, Message::service(client, reply), cx);
+            }
+        } else if let Some(request) = request.body::<SinkRequest>() {
+            let progress = request.progress().filter(|_| !result.is_refused);
+            if progress.is_some() || result.is_refused {
+                let reply = SinkReply { progress, lost: result.lost };
                 replies.write(conn, Message::service(client, reply), cx);
             }
         } else if let Some(request) = request.body::<Offsets>() {
@@ -325,18 +399,4 @@ impl RequestLog {
         let partitions = (0..input.partitions.len() as u16).map(Partition);
         Offsets { positions: partitions.filter_map(position).collect(), ..*request }
     }
-}
-
-fn sink_reply(request: &SinkRequest, result: EntryResult) -> Option<SinkReply> {
-    let progress = match *request {
-        _ if result.is_refused => None,
-        SinkRequest::Produce(_, 0) | SinkRequest::Aggregate(..) => return None,
-        SinkRequest::Produce(_, records) => Some(SinkProgress::Accepted(records)),
-        SinkRequest::PreCommit(_, checkpoint, _) | SinkRequest::Flush(checkpoint) => {
-            Some(SinkProgress::Flushed(checkpoint))
-        }
-        SinkRequest::Commit(checkpoint, _) => Some(SinkProgress::Committed(checkpoint)),
-        SinkRequest::Recover(_) => Some(SinkProgress::Opened),
-    };
-    Some(SinkReply { progress, lost: result.lost })
 }

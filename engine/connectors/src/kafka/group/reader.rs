@@ -73,7 +73,7 @@ impl GroupReader {
         let is_replay = matches!(setup.recovery, Recovery::Replay(..));
         let Some(acking) = setup.recovery.acking().filter(|_| !is_replay) else {
             let reason = "with this recovery mechanism the job assigns the partitions itself, as \
-                Flink does, and a service with `group` needs \"acking\" or \"stateful-bolts\"";
+                Flink does, and `group` needs \"changelog\", \"acking\" or \"stateful-bolts\"";
             return Err(reason.into());
         };
         if setup.component.timing.source.is_some() {

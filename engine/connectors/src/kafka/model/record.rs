@@ -83,7 +83,7 @@ pub(crate) struct ProducerIdentity {
 }
 
 /// Outcome of a transaction, as written to the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Marker {
     Commit,
     Abort,

@@ -52,8 +52,6 @@ const PRODUCER_IDLE_MS: i64 = super::CLEANUP_INTERVAL_MS;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChangelogTopics {
     tasks: SortedMap<TaskId, TaskTopics>,
-    /// Total number of batches in all inboxes.
-    backlog: usize,
     /// Tasks whose subscribers may need an update.
     changed_tasks: Vec<TaskId>,
 }
@@ -166,6 +164,7 @@ impl ChangelogTopics {
     fn produce(
         &mut self,
         transaction: &Arc<TaskTransaction>,
+        local: &[Arc<Data>],
         output: Option<TopicPartition>,
         model: &mut Topics,
         now: i64,
@@ -189,7 +188,7 @@ impl ChangelogTopics {
             let group = GroupMember { group: id, ..GroupMember::default() };
             producer.send_offset(model, &group, &own.inbox, offset, now)?;
         }
-        for data in &transaction.emitted {
+        for data in local {
             let inbox = &self.of(data.to).inbox;
             create(model, inbox, now);
             producer.send_shared(model, inbox, shared(data, 1, now), now)?;
@@ -206,17 +205,19 @@ impl ChangelogTopics {
     }
 
     /// Commits a task's next transaction. `from` is its connection, if that is known.
+    /// `local` has its batches for the inboxes in this log.
     pub(super) fn commit(
         &mut self,
         transaction: &Arc<TaskTransaction>,
         from: Option<ConnId>,
+        local: &[Arc<Data>],
         output: Option<TopicPartition>,
         model: &mut Topics,
         now: i64,
     ) {
-        self.produce(transaction, output, model, now).expect("nothing fences a task's producer");
+        self.produce(transaction, local, output, model, now)
+            .expect("nothing fences a task's producer");
         let topics = self.of(transaction.task);
-        let consumed = (transaction.inbox_offset.batches - topics.consumed.batches) as usize;
         topics.changelog.add(&transaction.changes, transaction.key_weight);
         topics.consumed = transaction.inbox_offset;
         (topics.durable, topics.incarnation) = (transaction.number + 1, transaction.incarnation);
@@ -230,15 +231,27 @@ impl ChangelogTopics {
             others.for_each(|reader| reader.retained = None);
         }
         self.changed_tasks.push(transaction.task);
-        self.changed_tasks.extend(transaction.emitted.iter().map(|data| data.to));
-        self.backlog = self.backlog + transaction.emitted.len() - consumed;
+        self.changed_tasks.extend(local.iter().map(|data| data.to));
+    }
+
+    /// Appends a batch that another log has committed.
+    pub(super) fn receive(&mut self, data: &Arc<Data>, model: &mut Topics, now: i64) {
+        let inbox = &self.of(data.to).inbox;
+        create(model, inbox, now);
+        let settings = ProducerSettings { idempotent: false, ..ProducerSettings::default() };
+        let sent =
+            TopicProducer::new(settings).send_shared(model, inbox, shared(data, 1, now), now);
+        sent.expect("nothing fences it");
+        self.changed_tasks.push(data.to);
     }
 
     /// Reports a durable transaction and the records that it publishes.
-    pub(super) fn report_committed(&self, transaction: &TaskTransaction, cx: &mut Reporter) {
+    pub(super) fn report_committed(transaction: &TaskTransaction, cx: &mut Reporter) {
         let TaskTransaction { task, component, number, inbox_offset, .. } = *transaction;
-        let (tuples, waiting) = (inbox_offset.tuples, self.backlog as u32);
-        cx.observe(Observation::Acking(AckingEvent::Committed { task, number, tuples, waiting }));
+        let (InboxOffset { tuples, batches }, emitted) =
+            (inbox_offset, transaction.emitted.len() as u32);
+        let committed = AckingEvent::Committed { task, number, tuples, batches, emitted };
+        cx.observe(Observation::Acking(committed));
         for &next in &transaction.changes.positions {
             cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
         }
@@ -336,7 +349,6 @@ impl ChangelogTopics {
         for SavedTaskTopics { task, transactions, incarnation, state, bytes_per_key, inbox } in
             saved
         {
-            self.backlog += inbox.len();
             let topics = self.of(*task);
             topics.changelog = Changelog::new(state.snapshot.clone(), *bytes_per_key);
             (topics.durable, topics.oldest) = (*transactions, *transactions);

@@ -9,14 +9,16 @@ use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, Task
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::sink::SinkBatch;
 use stormglass_cluster::context::Cx;
+use stormglass_cluster::message::service::MessageBody;
 use stormglass_cluster::message::topics::TaskTransaction;
 use stormglass_cluster::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
 use stormglass_cluster::model::sums::BatchUpdate;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::probes::Probe;
 
-use crate::kafka::model::record::{RecordSet, SharedRecords, TopicRecord};
-use crate::kafka::sink::{SinkRequest, TransactionalId};
+use super::forwards::ForwardedRecord;
+use crate::kafka::messages::{SinkRequest, TransactionalId};
+use crate::kafka::model::record::{Marker, RecordSet, SharedRecords, TopicRecord};
 
 /// A logged request.
 #[derive(Clone, Debug, Encode, Decode)]
@@ -49,6 +51,38 @@ pub(crate) enum StateChange {
     Task(Arc<TaskTransaction>),
     /// Ends the topic that another job reads.
     Seal,
+    /// A request that its producer may send again.
+    Sequenced {
+        producer: u64,
+        sequence: u32,
+        /// Number among the producer's requests to all logs.
+        order: u32,
+        change: Arc<StateChange>,
+    },
+    /// Adds a log to a transaction. The coordinator gets the fingerprints of the records, with
+    /// which it reports the transaction as a whole.
+    AddPartition(TransactionalId, u16, Arc<TransactionRecords>),
+    /// The unfinished markers of a partition, at this offset of the coordinator's log.
+    WriteMarkers(u64, Vec<(TransactionalId, Marker)>),
+    /// The answer of a log, with the number of each transaction's records unless they are hidden.
+    MarkersWritten(u16, Vec<(TransactionalId, Option<u32>)>),
+    /// Committed records from the log of a task, after the number of the first.
+    Forward(u16, u64, Vec<ForwardedRecord>),
+    /// The answer of a log, with the number of records that it has received.
+    Forwarded(u16, u64),
+}
+
+/// A request of a producer or a broker to the leader of a log.
+#[derive(Clone, Debug, Encode)]
+pub(crate) struct LogRequest {
+    pub(crate) log: u16,
+    pub(crate) change: StateChange,
+}
+
+impl MessageBody for LogRequest {
+    fn size(&self) -> u64 {
+        self.change.size()
+    }
 }
 
 /// A record of an idempotent sink.
@@ -58,7 +92,7 @@ pub(crate) struct UpsertedRow {
     pub(super) generation: Generation,
     pub(super) sequence: u32,
     /// Fingerprint of the key.
-    pub(super) key: u64,
+    pub(crate) key: u64,
     pub(super) output: SinkOutput,
     pub(super) is_tombstone: bool,
 }
@@ -121,11 +155,32 @@ impl StateChange {
         }
     }
 
+    /// Returns the change without its sequence number.
+    pub(crate) fn content(&self) -> &StateChange {
+        if let StateChange::Sequenced { change, .. } = self { change } else { self }
+    }
+
+    pub(crate) fn is_commit(&self) -> bool {
+        matches!(self.content(), StateChange::Commit(_) | StateChange::Recover(_))
+    }
+
+    fn size(&self) -> u64 {
+        let (records, value_bytes) = self.records();
+        let overhead = 40 + 20 * records;
+        match self {
+            StateChange::Task(transaction) => overhead + transaction.size(),
+            StateChange::Forward(.., all) => {
+                overhead + all.iter().map(ForwardedRecord::size).sum::<u64>()
+            }
+            _ => overhead + value_bytes,
+        }
+    }
+
     /// Returns the number of a sink's records, and the size of their values in bytes.
     pub(crate) fn records(&self) -> (u64, u64) {
         let counts =
             |records: &TransactionRecords| (records.outputs.len() as u64, records.value_bytes);
-        match self {
+        match self.content() {
             StateChange::Write(.., records) | StateChange::Append(records) => counts(records),
             StateChange::Task(transaction) => counts(&transaction.records),
             StateChange::Upsert(rows, bytes, _) => (rows.len() as u64, *bytes),
@@ -141,12 +196,7 @@ impl RecordSet for Entry {
     }
 
     fn size(&self, _: Range<u64>) -> u64 {
-        let (records, value_bytes) = self.change.records();
-        let overhead = 40 + 20 * records;
-        match &self.change {
-            StateChange::Task(transaction) => overhead + transaction.size(),
-            _ => overhead + value_bytes,
-        }
+        self.change.size()
     }
 }
 
@@ -181,6 +231,30 @@ impl Reporter<'_, '_> {
     pub(super) fn probe(&mut self, probe: Probe) {
         if self.is_on {
             self.cx.probe(probe);
+        }
+    }
+
+    /// Reports the records that an entry writes outside a transaction.
+    pub(super) fn written(&mut self, entry: &Entry) {
+        let Entry { task, generation, .. } = *entry;
+        match entry.change.content() {
+            StateChange::Append(records) => self.appended(task, generation, &records.outputs),
+            StateChange::Sums(_, records) => self.appended(task, generation, records),
+            StateChange::Upsert(rows, ..) => {
+                for &UpsertedRow { sequence, key, output, .. } in rows {
+                    let SinkOutput { root, child, fingerprint: print } = output;
+                    self.observe(Observation::Upserted {
+                        task,
+                        generation,
+                        sequence,
+                        key,
+                        root,
+                        child,
+                        print,
+                    });
+                }
+            }
+            _ => {}
         }
     }
 

@@ -21,12 +21,12 @@ use stormglass_cluster::model::sink_output::TextRecord;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::kafka::joined::{TopicContents, TopicCounts};
+use crate::kafka::messages::{LostTransaction, TransactionalId};
 use crate::kafka::model::broker::Topics;
 use crate::kafka::model::log::TopicLog;
 use crate::kafka::model::producer::{OutgoingRecord, TopicProducer};
 use crate::kafka::model::record::{TopicPartition, TopicRecord};
 use crate::kafka::model::settings::TopicSettings;
-use crate::kafka::sink::{LostTransaction, TransactionalId};
 
 /// No sink has this name.
 const TOPIC: SmolStr = SmolStr::new_static("$read");
@@ -115,10 +115,6 @@ impl ReadTopic {
             lost: BTreeMap::new(),
             counts: TopicCounts::default(),
         }
-    }
-
-    pub(crate) const fn is_sealed(&self) -> bool {
-        self.is_sealed
     }
 
     /// Whether the topic is compacted, and the other job has not started to read it.
@@ -213,6 +209,27 @@ impl ReadTopic {
             None => &self.consumer.records[partition],
         }
     }
+}
+
+/// A broker's replicas of the topic.
+pub(crate) struct TopicReplicas<'a> {
+    pub(crate) coordinator: &'a ReadTopic,
+    /// Empty on a sole broker.
+    pub(crate) partitions: Vec<&'a ReadTopic>,
+}
+
+impl TopicReplicas<'_> {
+    fn of(&self, partition: usize) -> &ReadTopic {
+        self.partitions.get(partition).copied().unwrap_or(self.coordinator)
+    }
+
+    fn readable(&self, partition: usize) -> &[Record] {
+        self.of(partition).readable(partition)
+    }
+
+    pub(crate) fn is_sealed(&self) -> bool {
+        self.of(0).is_sealed && self.partitions.iter().all(|partition| partition.is_sealed)
+    }
 
     pub(crate) fn has_records(&self, fetch: &Fetch) -> bool {
         fetch
@@ -223,8 +240,9 @@ impl ReadTopic {
 
     /// Returns the reply to a fetch, with at most `limit` records of each partition.
     pub(crate) fn reply(&self, fetch: &Fetch, limit: u64) -> Records {
+        let settings = &self.coordinator.settings;
         let empty = PartitionLog::part(0, Vec::new(), PartitionEnd::Open);
-        let (mut parts, mut ranges) = (vec![empty; self.settings.partitions.into()], Vec::new());
+        let (mut parts, mut ranges) = (vec![empty; settings.partitions.into()], Vec::new());
         for &(partition, from) in &fetch.from {
             // A replica may be behind the one that the task has read from before.
             let to = (from + limit).min(self.readable(partition.0.into()).len() as u64);
@@ -240,28 +258,34 @@ impl ReadTopic {
             };
             // The planted bug `next-read-again` reads one record more.
             let records = &rest[..rest.len().min((last - first + limit) as usize + 1)];
-            let has_ended = self.is_sealed && records.len() == rest.len();
+            let has_ended = self.is_sealed() && records.len() == rest.len();
             let end = if has_ended { PartitionEnd::Sealed } else { PartitionEnd::Open };
             *part = PartitionLog::part(first, records.to_vec(), end);
         }
-        let (partitions, is_unbounded) = (parts.into(), self.settings.is_endless);
+        let (partitions, is_unbounded) = (parts.into(), settings.is_endless);
         Records::reply(fetch, &InputLog { partitions, is_unbounded, ..InputLog::default() }, ranges)
     }
 
     /// Returns the records if the topic is sealed. `is_own` selects the transactions of its sink.
-    pub(super) fn contents(
+    pub(crate) fn contents(
         &self,
         is_own: impl Fn(&TransactionalId) -> bool,
     ) -> Option<TopicContents> {
-        let consumed = self.is_sealed.then(|| self.consumer.records.clone())?;
-        let (records, uncompacted) = match &self.late_consumer {
-            Some(late) => (late.records.clone(), Some(consumed)),
-            None => (consumed, None),
-        };
-        let own = self.lost.iter().filter(|(id, _)| is_own(id));
+        let ReadTopic { settings, lost, .. } = self.is_sealed().then_some(self.coordinator)?;
+        let numbers = 0..usize::from(settings.partitions);
+        let records = numbers.clone().map(|at| self.readable(at).to_vec()).collect();
+        let consumed = numbers.map(|at| self.of(at).consumer.records[at].clone());
+        let uncompacted = settings.compacted_until.map(|_| consumed.collect());
+        let mut counts = self.coordinator.counts;
+        for part in self.partitions.iter().map(|partition| partition.counts) {
+            let (aborted, late) = (counts.aborted + part.aborted, counts.late + part.late);
+            let slowest = if part.longest_wait > counts.longest_wait { part } else { counts };
+            counts = TopicCounts { aborted, late, ..slowest };
+        }
+        let own = lost.iter().filter(|(id, _)| is_own(id));
         let lost = own.map(|(_, records)| u64::from(*records)).sum();
-        let aborted = self.counts.aborted.saturating_sub(lost);
-        let counts = TopicCounts { aborted, lost, ..self.counts };
+        let aborted = counts.aborted.saturating_sub(lost);
+        let counts = TopicCounts { aborted, lost, ..counts };
         Some(TopicContents { records, uncompacted, counts })
     }
 }

@@ -24,14 +24,15 @@ use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Span;
 
 use super::entry::{Reporter, UpsertedRow, shared};
+use super::markers::{Participants, WrittenMarkers};
 use super::read_topic::ReadTopic;
 use crate::kafka::bugs;
+use crate::kafka::messages::{LostTransaction, TransactionalId};
 use crate::kafka::model::broker::{Topic, Topics};
 use crate::kafka::model::producer::{OutgoingRecord, TopicProducer};
 use crate::kafka::model::record::{Marker, TopicPartition, TopicRecord};
 use crate::kafka::model::settings::{CleanupPolicy, ProducerSettings, TopicSettings};
 use crate::kafka::model::transactions::TransactionState;
-use crate::kafka::sink::{LostTransaction, TransactionalId};
 
 /// Segment size. Kafka's `segment.bytes` is 1 GiB; simulations last seconds, not days.
 const SEGMENT_BYTES: u64 = 4 << 10;
@@ -81,6 +82,8 @@ pub(super) struct SinkTopics {
     transaction_timeout: i64,
     /// The topic that another job reads, if its sink writes to this service.
     pub(super) read: Option<Box<ReadTopic>>,
+    pub(super) participants: Participants,
+    pub(super) markers: WrittenMarkers,
 }
 
 fn name(TransactionalId { task, generation, checkpoint }: TransactionalId) -> SmolStr {
@@ -139,6 +142,12 @@ impl SinkTransaction {
         cx.observe(Observation::Published { task, generation, checkpoint, records, commit });
     }
 
+    pub(super) const fn abort(&self) -> Observation {
+        let SinkTransaction { id, checkpoint, records, .. } = *self;
+        let TransactionalId { task, generation, .. } = id;
+        Observation::TransactionAborted { task, generation, checkpoint, records }
+    }
+
     fn expiry(&self, now: i64) -> Observation {
         let SinkTransaction { id, checkpoint, records, .. } = *self;
         let (task, generation, age) = (id.task, id.generation, self.age(now));
@@ -170,6 +179,8 @@ impl SinkTopics {
             transactions: Vec::new(),
             transaction_timeout: cluster.sink.transaction_timeout.as_millis(),
             read: None,
+            participants: Participants::default(),
+            markers: WrittenMarkers::default(),
         };
         for sink in new.sinks() {
             let settings = topic_settings(new.is_upsert(sink));
@@ -280,6 +291,9 @@ impl SinkTopics {
         topics: &mut Topics,
         now: i64,
     ) -> Option<&SinkTransaction> {
+        if self.markers.ended.get(&(id.task, id.generation)) >= Some(&id.checkpoint) {
+            return None;
+        }
         let known = self.transactions.iter().rposition(|hosted| hosted.transaction.id == id);
         let at = known.unwrap_or_else(|| self.begin(id, topics, now));
         let HostedTransaction { transaction, producer, partition } = &mut self.transactions[at];
@@ -316,6 +330,7 @@ impl SinkTopics {
             if transaction.outcome == TransactionOutcome::Open {
                 producer.commit(topics).expect("the model has not aborted it");
                 transaction.outcome = TransactionOutcome::Committed;
+                self.participants.decide(transaction.id, Marker::Commit);
             } else {
                 let (id, records, age) =
                     (transaction.id, transaction.records, transaction.age(now));
@@ -342,22 +357,20 @@ impl SinkTopics {
         kept: &[TransactionalId],
         topics: &mut Topics,
         now: i64,
-        reporter: &mut Reporter,
-    ) {
+    ) -> Vec<SinkTransaction> {
+        let mut aborted = Vec::new();
         self.transactions.retain(|HostedTransaction { transaction, .. }| {
-            let SinkTransaction { id, checkpoint, records, outcome, .. } = *transaction;
+            let SinkTransaction { id, outcome, .. } = *transaction;
             let is_older = self.deployments.succeeds((task, than), (id.task, id.generation))
                 && !kept.contains(&id);
             if is_older && outcome == TransactionOutcome::Open {
                 topics.init_producer(Some(&name(id)), self.transaction_timeout, now);
-                reporter.probe(Probe::TransactionsAborted);
-                let TransactionalId { task, generation, .. } = id;
-                let event =
-                    Observation::TransactionAborted { task, generation, checkpoint, records };
-                reporter.observe(event);
+                self.participants.decide(id, Marker::Abort);
+                aborted.push(SinkTransaction { parts: Vec::new(), ..*transaction });
             }
             !is_older || outcome == TransactionOutcome::Committed
         });
+        aborted
     }
 
     /// Returns the time in milliseconds at which the next open transaction has timed out.
@@ -384,22 +397,88 @@ impl SinkTopics {
             let age = now - transaction.began_at;
             assert!(age > self.transaction_timeout, "a transaction lasts for its whole timeout");
             (transaction.outcome, transaction.parts) = (TransactionOutcome::Expired, Vec::new());
+            self.participants.decide(transaction.id, Marker::Abort);
             reporter.probe(Probe::TransactionExpired);
             reporter.observe(transaction.expiry(now));
             transaction.checkpoint.is_some() || !reporter.cx.bug(bugs::EXPIRED_UNFENCED)
         });
     }
 
-    /// Removes and returns the committed transactions that are below the last stable offset.
+    /// Ends transactions in a partition, as the coordinator has decided before this offset.
+    pub(super) fn write_markers(
+        &mut self,
+        offset: u64,
+        markers: &[(TransactionalId, Marker)],
+        topics: &mut Topics,
+        now: i64,
+        cx: &mut Cx,
+    ) {
+        if offset < self.markers.coordinator_offset {
+            return;
+        }
+        self.markers.coordinator_offset = offset;
+        self.markers.readable.retain(|id, _| markers.contains(&(*id, Marker::Commit)));
+        for (id, marker) in markers {
+            if let (Some(read), Marker::Commit) = (&mut self.read, marker) {
+                read.on_commit(&[*id], &[], now);
+            }
+            let ended = self.markers.ended.entry((id.task, id.generation)).or_default();
+            *ended = id.checkpoint.max(*ended);
+        }
+        self.transactions.retain_mut(|HostedTransaction { transaction, producer, .. }| {
+            if markers.contains(&(transaction.id, Marker::Abort))
+                && !cx.bug(bugs::ABORT_MARKER_SKIPPED)
+            {
+                producer.abort(topics).expect("a transaction has one outcome");
+                return false;
+            }
+            if markers.contains(&(transaction.id, Marker::Commit))
+                && transaction.outcome == TransactionOutcome::Open
+            {
+                producer.commit(topics).expect("it is open");
+                transaction.outcome = TransactionOutcome::Committed;
+            }
+            true
+        });
+        for transaction in self.take_readable(topics, now) {
+            self.markers.readable.insert(transaction.id, transaction.records);
+        }
+    }
+
+    /// Returns the number of readable records of a transaction with a marker, unless it is hidden.
+    pub(super) fn readable_records(&self, id: TransactionalId) -> Option<u32> {
+        let is_hidden = self.transactions.iter().any(|hosted| hosted.transaction.id == id);
+        (!is_hidden).then(|| self.markers.readable.get(&id).copied().unwrap_or(0))
+    }
+
+    /// Removes and returns the committed transactions that are below the last stable offset of each
+    /// of their partitions. Those of a task keep their order.
     pub(super) fn take_readable(&mut self, topics: &mut Topics, now: i64) -> Vec<SinkTransaction> {
         topics.write_markers(now);
-        let is_readable = |hosted: &mut HostedTransaction| {
-            let log = || topics.log(&hosted.partition).expect("no topic is deleted");
-            let stable_end = || log().range(Isolation::ReadCommitted).end;
-            hosted.transaction.outcome == TransactionOutcome::Committed
-                && hosted.transaction.parts.last().is_none_or(|(offset, _)| *offset < stable_end())
-        };
-        self.transactions.extract_if(.., is_readable).map(|hosted| hosted.transaction).collect()
+        let mut waiting = Vec::new();
+        let is_readable =
+            |HostedTransaction { transaction, partition, .. }: &mut HostedTransaction| {
+                let id = transaction.id;
+                if transaction.outcome != TransactionOutcome::Committed {
+                    return false;
+                }
+                if self.participants.readable(id).any(|records| records.is_none()) {
+                    waiting.push(partition.clone());
+                }
+                let log = topics.log(partition).expect("no topic is deleted");
+                let stable_end = log.range(Isolation::ReadCommitted).end;
+                !waiting.contains(partition)
+                    && transaction.parts.last().is_none_or(|(offset, _)| *offset < stable_end)
+            };
+        let readable = self.transactions.extract_if(.., is_readable);
+        let mut readable = Vec::from_iter(readable.map(|hosted| hosted.transaction));
+        for SinkTransaction { id, records, .. } in &mut readable {
+            // The count of the partitions reveals a lost or repeated batch.
+            let counted = self.participants.readable(*id).flatten().reduce(u32::saturating_add);
+            *records = counted.unwrap_or(*records);
+            self.participants.remove(*id);
+        }
+        readable
     }
 
     /// Reports the transactions that wait for their commit, and those that have timed out.

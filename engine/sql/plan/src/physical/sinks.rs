@@ -180,6 +180,9 @@ impl<'a> PhysicalPlanner<'a> {
                 None => sink.shuffle(from),
             };
         }
+        if key.is_some() {
+            sink.upserts();
+        }
         // A sink is transactional by default.
         if !target.is_some_and(|table| table.is_transactional()) {
             if key.is_some() {

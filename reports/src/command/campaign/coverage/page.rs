@@ -63,6 +63,9 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
         line("not audited", Some(format!("{}: {reason}", plural(*sinks, "sink"))));
     }
     line("hard inputs", format_hard_inputs(&job.hard_inputs));
+    for (name, runs) in &job.sometimes {
+        line("sometimes", Some(format!("{name} in {}", plural(*runs, "run"))));
+    }
     line("rare events", Some(format_seen_events(job)));
     line("never seen", Some(format_unseen_events(job)));
     for UnjudgedGroup { seeds, first_seed, reason } in &tally.unjudged {

@@ -134,7 +134,7 @@ pub enum Generator {
         #[setting(default)]
         spare_workers: bool,
     },
-    /// Faults that never heal, on the workers, coordinators and stores outside of a healthy core
+    /// Faults that never heal, on the workers, coordinators, stores and brokers outside of a core
     /// that suffices for the job (TigerBeetle's liveness mode).
     Lasting {
         /// Number of faults: a number or a range.

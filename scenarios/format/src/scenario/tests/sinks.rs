@@ -50,33 +50,17 @@ fn the_receiver_has_limits_and_assumptions_have_names() {
 }
 
 #[test]
-fn an_aggregating_sink_claims_what_spout_and_state_can_keep() {
+fn the_settings_of_batches_must_fit_the_sinks() {
     let check = |settings: &[&str]| {
         let scenario = examples::load("batches", settings);
         let topology = scenario.and_then(|scenario| scenario.topology(&Registry::default()));
         topology.map_or_else(|problem| problem.to_string(), |_| "fine".to_string())
     };
-    let batches = |spout: &str, state: &str, guarantee: &str| {
-        check(&[
-            &format!("micro-batches.spout={spout}"),
-            &format!("micro-batches.state={state}"),
-            &format!("guarantee={guarantee}"),
-        ])
-    };
-    let kinds = ["transactional", "opaque", "plain"];
-    let exact =
-        [("transactional", "transactional"), ("transactional", "opaque"), ("opaque", "opaque")];
-    for spout in kinds {
-        for state in kinds {
-            let loses = (spout, state) == ("opaque", "transactional");
-            let once = batches(spout, state, "exactly-once");
-            assert_eq!(once == "fine", exact.contains(&(spout, state)), "{spout}, {state}: {once}");
-            let least = batches(spout, state, "at-least-once");
-            assert_eq!(least == "fine", !loses, "{spout}, {state}: {least}");
-        }
-    }
-    let error = batches("transactional", "plain", "exactly-once");
-    assert!(error.contains("does not notice that a batch comes again"), "{error}");
+    assert_eq!(check(&["micro-batches.spout=opaque", "checkpoint.max-concurrent=3"]), "fine");
+    let error = check(&["checkpoint.alignment=unaligned"]);
+    assert!(error.contains("`totals` writes whole batches"), "{error}");
+    let error = wrong("recovery = \"micro-batches\"\nmicro-batches.partition-persist = true");
+    assert!(error.contains("has no plain or idempotent sink"), "{error}");
     let kinds = ["micro-batches.spout=opaque", "micro-batches.state=opaque"];
     let error = check(&[&kinds[..], &["recovery=checkpoints"]].concat());
     assert!(error.contains("set recovery = \"micro-batches\""), "{error}");

@@ -1,7 +1,7 @@
 //! Faults that never heal, outside of a healthy core (the liveness mode of TigerBeetle's VOPR).
 //!
 //! The core has half of the workers' machines, a quorum of coordinators, the stores that reads and
-//! writes need, all external systems, and the links between all these.
+//! writes need, all but one broker of each Kafka, all other systems, and the links between these.
 
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{
@@ -27,11 +27,12 @@ pub(super) fn faults(
         return Vec::new();
     }
     let groups = [Among::Workers, Among::Coordinators, Among::Stores];
-    let outsiders = groups.map(|group| outside_core(scenario, plan, group, rng)).concat();
+    let mut outsiders = groups.map(|group| outside_core(scenario, plan, group, rng)).concat();
+    outsiders.extend(spare_brokers(scenario, plan, rng).into_iter().map(|broker| (None, broker)));
     let draw = |number: u32| {
         let rng = rng.child(number.into());
         let (group, target) = rng.choose("outsider", &outsiders)?;
-        let actions = actions(scenario, *group, is_fail_stop).into_iter();
+        let actions = actions(scenario, group.filter(|_| !is_fail_stop)).into_iter();
         let specs = actions.map(|action| FaultSpec::once(Time::Storm, action, target.clone()));
         let specs = Vec::from_iter(specs.filter(|spec| scenario.accepts_fault(spec)));
         Some(draw_fault(scenario, rng.choose("action", &specs)?, &rng, duration))
@@ -45,7 +46,7 @@ fn outside_core(
     plan: &Plan,
     group: Among,
     rng: &KeyedRng,
-) -> Vec<(Among, Target)> {
+) -> Vec<(Option<Among>, Target)> {
     let role = group.role().filter(|_| group != Among::Workers).unwrap_or(Role::Worker);
     let machines = scenario.cluster.machine_count(role);
     let is_member_change = |operation: &Operation| match operation {
@@ -53,24 +54,44 @@ fn outside_core(
         Operation::Coordinators { .. } => role == Role::Coordinator,
         _ => false,
     };
-    let destroys_copy = |fault: &PlannedFault| {
-        fault.action.destroys() && fault.target.role().is_none_or(|other| other == role)
-    };
     let needed = match role {
         _ if plan.operations.iter().any(|planned| is_member_change(&planned.operation)) => machines,
         _ if scenario.stores_input_on(role) => machines,
         Role::Worker => machines.div_ceil(2),
-        _ if plan.faults.iter().any(destroys_copy) => machines,
+        _ if destroys_copy(plan, role) => machines,
         Role::Store => scenario.store.needed(machines as usize) as u32,
         _ => machines / 2 + 1,
     };
     let first: u32 = rng.sample(role.name(), &Between { min: 1, max: machines });
     let per_machine = scenario.cluster.members(role) / machines;
     let process = |index: u32| Target::Member(role, (first + index) % machines * per_machine + 1);
-    (needed..machines).map(|index| (group, process(index))).collect()
+    (needed..machines).map(|index| (Some(group), process(index))).collect()
 }
 
-fn actions(scenario: &Scenario, among: Among, is_fail_stop: bool) -> Vec<ActionSpec> {
+/// Draws a broker of each Kafka that keeps a majority without it. Kafka only replaces a leader
+/// whose heartbeats end.
+fn spare_brokers(scenario: &Scenario, plan: &Plan, rng: &KeyedRng) -> Vec<Target> {
+    let (cluster, mut brokers) = (&scenario.cluster, Vec::new());
+    let draw = |name: &str, count: u16| {
+        let is_spare = cluster.kind_of(name) == "kafka" && count > 2;
+        is_spare.then(|| rng.sample("broker", &Between { min: 1, max: u32::from(count) }))
+    };
+    let of_input = draw(Role::Broker.name(), cluster.brokers);
+    brokers.extend(of_input.map(|number| Target::Member(Role::Broker, number)));
+    for (name, service) in cluster.named_services() {
+        brokers.extend(draw(name, service.nodes).map(|it| Target::Service(name.clone(), Some(it))));
+    }
+    brokers.retain(|broker| broker.role().is_some_and(|role| !destroys_copy(plan, role)));
+    brokers
+}
+
+fn destroys_copy(plan: &Plan, role: Role) -> bool {
+    let mut destructive = plan.faults.iter().filter(|fault| fault.action.destroys());
+    destructive.any(|fault| fault.target.role().is_none_or(|other| other == role))
+}
+
+/// Returns the faults that heartbeats reveal, and for a member of a group also the others.
+fn actions(scenario: &Scenario, among: Option<Among>) -> Vec<ActionSpec> {
     let lasting = Between::just(FOREVER);
     let mut actions: Vec<ActionSpec> = vec![
         Action::Crash { down: Some(lasting) },
@@ -78,9 +99,7 @@ fn actions(scenario: &Scenario, among: Among, is_fail_stop: bool) -> Vec<ActionS
         Action::Pause { lasting },
         Action::Isolate { lasting, ways: Ways::Both },
     ];
-    if is_fail_stop {
-        return actions;
-    }
+    let Some(among) = among else { return actions };
     actions.extend([
         Action::Isolate { lasting, ways: Ways::In },
         Action::Isolate { lasting, ways: Ways::Out },

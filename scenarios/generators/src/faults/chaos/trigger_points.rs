@@ -168,7 +168,7 @@ fn event_profile(event: EventKind, scenario: &Scenario) -> (bool, Precondition, 
         EventKind::CheckpointAborted => (checkpoints, Precondition::WorkerLost, 2),
         EventKind::Stepped | EventKind::Versioned => (!checkpoints, Precondition::Nothing, 5),
         EventKind::JobFailed => {
-            (scenario.checkpoint.tolerated_failures.is_some(), Precondition::WorkerLost, 2)
+            (scenario.tolerated_failures().is_some(), Precondition::WorkerLost, 2)
         }
         EventKind::Stopped => after_operation(Precondition::StopWithSavepoint),
         EventKind::RaftTransferBegan => after_operation(Precondition::Transfer),

@@ -30,7 +30,7 @@ pub(super) fn add(draft: &mut Draft<'_>, draw: fn(&mut SystemFaults<'_>)) {
     }
 }
 
-/// One in this number of the jobs that may restart has lasting faults: a tenth of all jobs.
+/// One in this number of the jobs that may restart has lasting faults: a tenth of large jobs.
 const LASTING_ONE_IN: u64 = 4;
 const FAIL_STOP_ONE_IN: u64 = 8;
 

@@ -5,7 +5,7 @@
 //! the case begins, and a restart would heal what the case has damaged.
 
 use stormglass_api::topology::stream::TableAccess;
-use stormglass_format::scenario::RecoveryMechanism;
+use stormglass_format::scenario::{RecoveryMechanism, Role};
 
 use crate::jobs::connectors::{has_aggregating_sink, queue_table, set_queue};
 use crate::jobs::draft::{ClusterOption, Draft, components, options, slow_down};
@@ -62,6 +62,12 @@ pub(super) const ENGINE_CASES: &[ClusterOption] = options! {
         // The run lasts until the repair is overdue.
         "fault += { at = '80%', slow-cpu = { who = 'worker', factor = 2, for = '8s' } }",
     ],
+    "the disk of a store hangs", 12, "ping-hides-disk" if can_spare_a_store: [
+        TOLERANT,
+        "fault += { at = '20%..60%', stall-disk = { who = 'store', for = 'forever' } }",
+    ],
+    "a rebalance drops workers", 2, "dropped-worker-forgotten":
+        ["operation += { at = '5%', rebalance.workers = 1 }"],
     "barriers of aborted checkpoints", 8, "late-barrier-ends-persisting" if is_unaligned: [
         ONE_SLOT,
         FREQUENT_CHECKPOINTS,
@@ -191,6 +197,14 @@ fn replicates_checkpoint_files(draft: &Draft<'_>) -> bool {
     writes_checkpoint_files(draft) && draft.has(("storage", "replicated"))
 }
 
+fn can_spare_a_store(draft: &Draft<'_>) -> bool {
+    let scenario = draft.accepted();
+    let stores = scenario.cluster.machine_count(Role::Store) as usize;
+    replicates_checkpoint_files(draft)
+        && scenario.store.needed(stores) < stores
+        && !scenario.stores_input_on(Role::Store)
+}
+
 fn is_unaligned(draft: &Draft<'_>) -> bool {
     writes_checkpoint_files(draft) && draft.sets("checkpoint.alignment")
 }
@@ -218,7 +232,7 @@ fn saves_idleness(draft: &Draft<'_>) -> bool {
     draft.accepted().recovery.takes_checkpoints() && draft.has(("watermarks", "idle"))
 }
 
-fn has_changelog(draft: &Draft<'_>) -> bool {
+pub(super) fn has_changelog(draft: &Draft<'_>) -> bool {
     draft.accepted().recovery == RecoveryMechanism::Changelog
 }
 
@@ -291,7 +305,7 @@ mod tests {
                 "hard case of the engine" => name == case,
                 _ => true,
             };
-            GeneratedJob::try_draw(0, &allowed, overrides).unwrap()
+            GeneratedJob::try_draw(0, crate::jobs::series::LARGE, &allowed, overrides).unwrap()
         };
         let scenario = draw("all supervisors restart", &[]).scenario(&[""; 0]).unwrap();
         assert_eq!(scenario.faults.len(), 2);

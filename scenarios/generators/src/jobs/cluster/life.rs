@@ -3,8 +3,8 @@
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_format::problem::Diagnostic;
 
-use super::{ENGINE_CASE, SERVICE_CASE, may_restart};
-use crate::jobs::draft::{ClusterOption, Draft, Feature, NO_ERRORS, components, options};
+use super::{ENGINE_CASE, SERVICE_CASE, may_restart, scales};
+use crate::jobs::draft::{ClusterOption, Draft, Feature, components, options};
 use crate::jobs::topology::DIRECT_TARGET;
 
 /// Times of the upgrades. Each of the first ones can be left out.
@@ -47,19 +47,34 @@ pub(super) fn is_possible(draft: &Draft<'_>) -> bool {
 }
 
 fn draw(draft: &mut Draft<'_>) {
-    let mut has_savepoint = draft.expand("<<no|early>>") == "early";
+    let has_savepoint = draft.expand("<<no|early>>") == "early";
     if has_savepoint {
         draft.add("operation", "{ at = '5%..10%', savepoint = {} }");
     }
-    let mut is_savepoint_bypassed = false;
+    let mut life = Life { has_savepoint, is_savepoint_bypassed: false };
     let left_out = *draft.pick(&[0, 0, 1, 2]);
     for at in &TIMES[left_out..] {
         let stop = draft.expand("<<cancel|cancel|cancel|savepoint|savepoint|drain>>");
-        has_savepoint |= stop != "cancel";
+        let upgrade = life.upgrade(draft, &stop);
+        draft.add("operation", &format!("{{ at = '{at}', {upgrade} }}"));
+    }
+}
+
+/// The effect of the deployments so far on the next start.
+#[derive(Default)]
+pub(super) struct Life {
+    has_savepoint: bool,
+    is_savepoint_bypassed: bool,
+}
+
+impl Life {
+    /// Returns the request for the next upgrade, and allows the damage that it does by design.
+    pub(super) fn upgrade(&mut self, draft: &mut Draft<'_>, stop: &str) -> String {
+        self.has_savepoint |= stop != "cancel";
         let mut from =
             draft.expand("<<checkpoint|checkpoint|savepoint|savepoint|offsets|nothing>>");
         let rewinds = |from: &str| from == "nothing" || from == "savepoint" && stop == "cancel";
-        if from == "savepoint" && !has_savepoint {
+        if from == "savepoint" && !self.has_savepoint {
             from = "nothing".into();
         }
         if rewinds(&from) && draft.has(("medium", "expiring segments")) {
@@ -69,24 +84,25 @@ fn draw(draft: &mut Draft<'_>) {
             allow_damage(draft);
         }
         // These starts skip records whose transactions nobody commits.
-        is_savepoint_bypassed = from == "nothing" || is_savepoint_bypassed && stop == "cancel";
-        if from == "offsets" || from == "savepoint" && is_savepoint_bypassed {
+        self.is_savepoint_bypassed =
+            from == "nothing" || self.is_savepoint_bypassed && stop == "cancel";
+        if from == "offsets" || from == "savepoint" && self.is_savepoint_bypassed {
             let settings = &mut draft.job.settings;
             settings.retain(|key, rows| !key.starts_with("expected-rows") || rows == "'none'");
         }
         // Tuples in flight belong to the channels between the old tasks.
         let keeps_tasks =
             stop == "cancel" && from == "checkpoint" && draft.sets("checkpoint.alignment");
-        let mut keys =
-            draft.expand("<<|, job-id = 'same'|, job-id = 'new'>><<||, downtime = '1s'>>");
+        let downtime = if scales::waits(draft) { "2min" } else { "1s" };
+        let mut keys = draft.expand("<<|, job-id = 'same'|, job-id = 'new'>>");
+        keys += &draft.expand(&format!("<<||, downtime = '{downtime}'>>"));
         for name in components(draft, is_scalable) {
             if draft.between(0, 2) == 0 && !keeps_tasks {
                 let fewest = if name == DIRECT_TARGET { 2 } else { 1 };
                 keys += &format!(", parallelism.{name} = {}", draft.between(1, 4).max(fewest));
             }
         }
-        let upgrade = format!("{{ stop = '{stop}', from = '{from}'{keys} }}");
-        draft.add("operation", &format!("{{ at = '{at}', upgrade = {upgrade} }}"));
+        format!("upgrade = {{ stop = '{stop}', from = '{from}'{keys} }}")
     }
 }
 
@@ -106,10 +122,6 @@ pub(super) fn allow_start_without_checkpoint(draft: &mut Draft<'_>) {
 fn allow_damage(draft: &mut Draft<'_>) {
     if !draft.job.settings.get("allow-hazards").is_some_and(|all| all.contains("'upgrade'")) {
         draft.add("allow-hazards", "'upgrade'");
-    }
-    // Such an operator also fails on the retraction of a row that its state lacks.
-    if draft.fails_on_replays {
-        draft.remove_threshold(NO_ERRORS);
     }
 }
 

@@ -93,7 +93,7 @@ pub(super) const ARRIVALS: &[Fragment] = fragments! {
     "ordered aggregates" =>
         "SELECT k, <<FIRST|LAST>>_VALUE(v), <<JSON_ARRAYAGG(v)|LISTAGG(CAST(v AS STRING))>> FROM
     arrivals GROUP BY k";
-    "object of distinct keys", property: Property::FailsOnReplays =>
+    "object of distinct keys" =>
         "SELECT k, MAX(v), JSON_OBJECTAGG(CAST(ts AS STRING) VALUE v) FROM arrivals GROUP BY k";
     "versions", weight: 2 =>
         "SELECT x.k, y.v, 'x' FROM orders x <<LEFT |>>JOIN versions FOR SYSTEM_TIME AS OF x.ts y ON

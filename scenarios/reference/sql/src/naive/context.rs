@@ -13,6 +13,8 @@ use stormglass_sql_plan::query::resolve::resolve_scalar;
 use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
 
 use super::formula::Formula;
+use crate::cell::{Cell, OpenCause};
+use crate::line::Line;
 use crate::meaning::{ClockRange, NoMeaning, QueryLosses};
 use crate::table_input::{TableInput, TableRecords};
 
@@ -44,6 +46,8 @@ pub(super) struct Database<'a> {
     pub(super) clock: Option<ClockRange>,
     /// A watermark that all operators have reached, unless they have got the final one.
     pub(super) watermark: Option<i64>,
+    /// Whether the input lacks one of the records that start literal rows.
+    pub(super) lacks_literals: bool,
     pub(super) event_time_calls: &'a [OverCallSite],
     pub(super) losses: Rc<RefCell<QueryLosses>>,
     ties: std::cell::Cell<u64>,
@@ -72,8 +76,17 @@ impl<'a> Inputs<'a> {
 
 impl<'a> Database<'a> {
     pub(super) fn new(tables: &'a [Table], inputs: Inputs<'a>, clock: Option<ClockRange>) -> Self {
-        let (losses, ties) = Default::default();
-        Database { tables, inputs, clock, watermark: None, event_time_calls: &[], losses, ties }
+        let (lacks_literals, losses, ties) = Default::default();
+        Database {
+            tables,
+            inputs,
+            clock,
+            watermark: None,
+            lacks_literals,
+            event_time_calls: &[],
+            losses,
+            ties,
+        }
     }
 
     /// Returns a new number for a set of tied rows.
@@ -133,6 +146,13 @@ impl<'a> Context<'a> {
     /// Returns the counter of losses. Only those of the final result are kept.
     pub(super) fn losses(&self) -> Rc<RefCell<QueryLosses>> {
         if self.moment == Moment::End { Rc::clone(&self.database.losses) } else { Rc::default() }
+    }
+
+    /// Returns a row that the query states. It reaches the job as a record, which can be missing.
+    pub(super) fn literal_line(&self, cells: Vec<Cell>) -> Line {
+        let insert = self.insert.filter(|_| self.database.lacks_literals);
+        let doubt = insert.map(|insert| OpenCause::InputGap.at(&insert.location));
+        Line { doubt, ..Line::new(cells) }
     }
 
     pub(super) fn is_static(&self) -> bool {

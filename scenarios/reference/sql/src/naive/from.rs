@@ -26,7 +26,7 @@ pub(super) fn aliased(grid: Grid, source: &TableRef) -> Grid {
 impl Context<'_> {
     pub(super) fn joined_sources(&self, select: &Select) -> Evaluated<Grid> {
         let filter = select.filter.as_ref().map(conjuncts).unwrap_or_default();
-        let mut grid = Grid::one_row();
+        let mut grid = Grid { lines: vec![self.literal_line(Vec::new())], ..Grid::default() };
         for (at, clause) in select.from.iter().enumerate() {
             // A row that is removed early must not make a join pad another.
             let is_inner =

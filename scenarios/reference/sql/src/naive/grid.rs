@@ -18,11 +18,6 @@ pub(super) struct Grid {
 }
 
 impl Grid {
-    /// Returns the input of a query without `FROM`.
-    pub(super) fn one_row() -> Grid {
-        Grid { lines: vec![Line::default()], ..Grid::default() }
-    }
-
     pub(super) fn with_lines(&self, lines: Vec<Line>) -> Grid {
         Grid { scope: self.scope.clone(), lines, has_updates: self.has_updates }
     }

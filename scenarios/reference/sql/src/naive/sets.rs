@@ -102,7 +102,7 @@ impl Context<'_> {
         };
         let lines = bound
             .into_iter()
-            .map(|row| Line::new(row.into_iter().zip(&columns).map(cell).collect()));
+            .map(|row| self.literal_line(row.into_iter().zip(&columns).map(cell).collect()));
         Ok(Grid { scope: Scope::new(&columns, None), lines: lines.collect(), has_updates: false })
     }
 }

@@ -1,14 +1,19 @@
 //! Verifies, if a service lists its rows, that the table of each transactional sink finally has
 //! exactly the committed rows (`output-equals-oracle`). `ExpectedOutputs` compares the committed
-//! rows with the oracle's.
+//! rows with the oracle's. If the sink upserts, these are the last of each key, except deletions.
 //!
 //! Does not verify: the order of rows, which a table does not have, or intermediate states.
 //! `visible-only-when-complete` and `ExpectedOutputs` judge each commit as it is reported.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::ids::{ComponentId, ServiceId, TaskId};
-use stormglass_api::topology::{Component, ComponentKind};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::value::{Value, fingerprint};
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::message::Data;
 use stormglass_cluster::observation::Observation;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::expected_outputs::SinkOutput;
@@ -20,6 +25,9 @@ use stormglass_verdict::report::Findings;
 use crate::checkers::delivery_guarantee::mechanism::StoredRows;
 use crate::checkers::succession::Renumbering;
 
+/// Fingerprints of a key and of its new row, which a deletion lacks.
+type Upsert = (u64, Option<u64>);
+
 #[derive(Clone, Debug)]
 struct Commit {
     sink: ComponentId,
@@ -28,12 +36,23 @@ struct Commit {
     checksum: u128,
     /// Empty unless a fault may destroy data: only then is a part of the rows compared.
     fingerprints: Arc<[u64]>,
+    /// The rows with a key, which the other fields omit.
+    upserts: Arc<[Upsert]>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct CommittedRows {
     commits: Vec<Commit>,
+    /// The meaning of each output of the sinks that upsert, by sink and [`identity`].
+    upserts: BTreeMap<(u16, u64), Upsert>,
     may_destroy: bool,
+}
+
+fn identity(&(root, child, print): &SinkOutput) -> u64 {
+    let mut mixer = Mixer::new();
+    mixer.pair(root.0, child.0.into());
+    mixer.word(print);
+    mixer.finish64()
 }
 
 /// Returns an additive checksum: copies count, and the order does not.
@@ -63,7 +82,26 @@ fn is_transactional_sink(component: &&Component) -> bool {
 
 impl CommittedRows {
     pub(super) const fn new(may_destroy: bool) -> Self {
-        CommittedRows { commits: Vec::new(), may_destroy }
+        CommittedRows { commits: Vec::new(), upserts: BTreeMap::new(), may_destroy }
+    }
+
+    pub(super) fn on_batch(&mut self, topology: &Topology, data: &Data) {
+        let component = topology.component_of(data.to);
+        let merges = |id| topology.service(id).connector().merges_upserts();
+        if !component.upserts || !component.service.is_some_and(merges) {
+            return;
+        }
+        for (head, values) in data.batch.iter() {
+            let input = component.input(topology.component_of(data.from).id, head.stream);
+            let input = &component.inputs[input.expect("a sink receives only its inputs")];
+            let key = Vec::from_iter(input.key.iter().map(|at| values[usize::from(*at)].clone()));
+            let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
+            let deletes = topology.stream_of(input).fields.has_changes()
+                && kind.is_some_and(|kind| !kind.adds());
+            let row = fingerprint(values);
+            let output = (component.id.0, identity(&(head.root, head.child, row)));
+            self.upserts.insert(output, (fingerprint(&key), (!deletes).then_some(row)));
+        }
     }
 
     pub(super) fn on_published(
@@ -74,21 +112,29 @@ impl CommittedRows {
         at: Instant,
     ) {
         if let Some(sink) = dataflow.component(task).filter(|_| !outputs.is_empty()) {
+            let upsert = |output| self.upserts.get(&(sink.id.0, identity(output))).copied();
+            let upserts: Arc<[Upsert]> = outputs.iter().map_while(upsert).collect();
+            let outputs = &outputs[upserts.len()..];
             let all = outputs.iter().map(|(.., print)| *print);
             let (rows, checksum) = (outputs.len() as u64, checksum(all.clone()));
             let fingerprints = if self.may_destroy { all.collect() } else { Arc::default() };
-            self.commits.push(Commit { sink: sink.id, at, rows, checksum, fingerprints });
+            self.commits.push(Commit { sink: sink.id, at, rows, checksum, fingerprints, upserts });
         }
     }
 
     pub(super) fn renumbered(self, numbers: Renumbering<'_>) -> Self {
         let convert = |old: Commit| Some(Commit { sink: numbers.component(old.sink)?, ..old });
-        CommittedRows { commits: self.commits.into_iter().filter_map(convert).collect(), ..self }
+        let commits = self.commits.into_iter().filter_map(convert).collect();
+        CommittedRows { commits, upserts: numbers.rows(self.upserts), ..self }
     }
 
+    /// Returns the rows that the commits after a time leave, as far as they are kept here.
     fn committed_after(&self, sink: &Component, time: Option<Instant>) -> Vec<u64> {
         let commits = self.commits.iter().filter(|it| it.sink == sink.id && Some(it.at) > time);
-        sorted(commits.flat_map(|commit| commit.fingerprints.iter().copied()))
+        let mut latest = BTreeMap::new();
+        latest.extend(commits.clone().flat_map(|commit| commit.upserts.iter().copied()));
+        let inserted = commits.flat_map(|commit| commit.fingerprints.iter().copied());
+        sorted(inserted.chain(latest.into_values().flatten()))
     }
 
     pub(super) fn compare(
@@ -107,12 +153,21 @@ impl CommittedRows {
             }));
             let commits = self.commits.iter().filter(|commit| commit.sink == sink.id);
             let rows = found.len() as u64;
-            let committed: u64 = commits.clone().map(|commit| commit.rows).sum();
+            let mut kept = self.committed_after(sink, None);
+            let mut committed = kept.len() as u64;
             let is_right = if self.may_destroy {
+                if stored.damaged_until.is_some() {
+                    // The loss of a commit brings back the rows that it has replaced.
+                    let upserts = commits.flat_map(|commit| commit.upserts.iter());
+                    kept = sorted(upserts.filter_map(|(_, row)| *row).chain(kept));
+                }
                 is_subset(&self.committed_after(sink, stored.damaged_until), &found)
-                    && is_subset(&found, &self.committed_after(sink, None))
+                    && is_subset(&found, &kept)
             } else {
-                let expected = commits.map(|commit| commit.checksum).fold(0, u128::wrapping_add);
+                committed += commits.clone().map(|commit| commit.rows).sum::<u64>();
+                let upserted = checksum(kept.into_iter());
+                let expected =
+                    commits.map(|commit| commit.checksum).fold(upserted, u128::wrapping_add);
                 rows == committed && checksum(found.into_iter()) == expected
             };
             if !is_right {

@@ -109,7 +109,8 @@ impl BarrierChecker {
     /// Takes over what the deployment before has left in the services.
     pub(crate) fn succeed(&mut self, mut old: BarrierChecker, start: &Succession) {
         let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
-        self.oracle.is_upgraded |= start.restores_other_results;
+        self.oracle.is_upgraded |=
+            start.restores_other_results && !(self.has_twin && self.oracle.has_own_state());
         if start.restores_other_results || start.restores_drained_state {
             self.oracle.start_twin();
         }

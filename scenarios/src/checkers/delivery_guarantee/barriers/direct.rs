@@ -2,6 +2,8 @@
 //!
 //! * Outputs that a checkpoint covers are visible before it completes (`no-loss`), in the oracle's
 //!   order and with the oracle's values (`output-equals-oracle`).
+//! * A sink that writes whole micro-batches shows no output of one before the preceding checkpoint
+//!   is complete (`visible-only-when-complete`).
 //! * An older generation never overwrites a row of a newer one (`fencing`).
 //! * A restarted receiver has every row that was visible, or a newer version (`no-loss`).
 //! * Once checkpoints cover the whole input, the rows equal the oracle's last writes (`no-loss` for
@@ -21,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
+use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_cluster::observation::table::TableEvent;
 use stormglass_cluster::observation::{Observation, Resource};
@@ -63,6 +66,11 @@ impl Row {
 pub(crate) struct DirectSinkChecker {
     /// By task: visible writes of the newest generation that no completed checkpoint covers.
     written: Vec<VecDeque<(Key, SinkOutput)>>,
+    /// For each task that writes to several partitions: the order in which it sent `written`.
+    sequences: SortedMap<TaskId, VecDeque<u32>>,
+    /// For each replicated broker: the order of its last batch, or `None` if a producer without
+    /// idempotence has repeated it.
+    brokers: SortedMap<NodeId, Option<u32>>,
     /// By component and key.
     rows: BTreeMap<(u16, Key), Row>,
     /// The oracle's last write of each key, with its generation.
@@ -75,6 +83,7 @@ pub(crate) struct DirectSinkChecker {
     /// The records that a task has reported as late, in any attempt.
     pub(super) reported_late: BTreeSet<(TaskId, Root)>,
     exactly_once: bool,
+    has_partition_persist: bool,
     /// The last generation whose writes no replay repeats, because another job has followed it.
     pub(super) unrepeated_until: Option<Generation>,
     /// Whether time alone can cause writes: by a timer in processing time, or by the watermark when
@@ -134,6 +143,7 @@ impl DirectSinkChecker {
             has_timers: topology.components().iter().any(has_timer),
             sums: SumChecker::new(exactly_once),
             exactly_once,
+            has_partition_persist: scenario.micro_batches.partition_persist,
             services: run.services.clone(),
             confirmed: publishers.flat_map(Component::tasks).map(|task| (task, 0)).collect(),
             ..DirectSinkChecker::default()
@@ -264,13 +274,26 @@ impl DirectSinkChecker {
                 let is_current = true;
                 self.record_write(task, is_current, (NO_KEY, (root, child, print)), dataflow);
             }
+            Observation::Input(InputEvent::BatchCommitted { order, is_duplicate, .. }) => {
+                self.brokers.insert(event.node, (!is_duplicate).then_some(order));
+            }
             Observation::Appended { task, generation, root, child, print } => {
                 let is_current = generation == history.generation_of(task);
-                self.record_write(task, is_current, (NO_KEY, (root, child, print)), dataflow);
+                let write = (NO_KEY, (root, child, print));
+                match self.brokers.get(&event.node).copied() {
+                    Some(Some(order)) if is_current => self.insert_write(task, order, write),
+                    Some(_) => self.roll_back(task, write, dataflow),
+                    None => self.record_write(task, is_current, write, dataflow),
+                }
             }
             Observation::Upserted { task, generation, sequence, key, root, child, print } => {
                 let is_current = generation == history.generation_of(task);
-                self.record_write(task, is_current, (key, (root, child, print)), dataflow);
+                let write = (key, (root, child, print));
+                if is_current && self.brokers.contains_key(&event.node) {
+                    self.insert_write(task, sequence, write);
+                } else {
+                    self.record_write(task, is_current, write, dataflow);
+                }
                 let row = Row { generation, sequence, fingerprint: print };
                 if let Some(rows) = self.since_restart.get_mut(&event.node)
                     && let Some(sink) = dataflow.component(task)
@@ -382,6 +405,20 @@ impl DirectSinkChecker {
         }
     }
 
+    /// Puts a write before the later ones of other keys, whose partitions may have been faster.
+    fn insert_write(&mut self, task: TaskId, sequence: u32, write: (Key, SinkOutput)) {
+        let written = &mut self.written[usize::from(task.0)];
+        let sequences = self.sequences.entry(task).or_default();
+        sequences.drain(..sequences.len() - written.len());
+        let mut at = written.len();
+        let may_overtake = |key: Key| key == NO_KEY || key != write.0;
+        while at > 0 && sequences[at - 1] > sequence && may_overtake(written[at - 1].0) {
+            at -= 1;
+        }
+        sequences.insert(at, sequence);
+        written.insert(at, write);
+    }
+
     fn upsert_row(
         &mut self,
         dataflow: &Dataflow,
@@ -417,9 +454,7 @@ impl DirectSinkChecker {
     ) -> Vec<EpochWrites> {
         let mut covered = Vec::new();
         for task in (1..=dataflow.topology.tasks()).map(TaskId) {
-            if direct_sink(dataflow, task).is_none() {
-                continue;
-            }
+            let Some((_, delivery)) = direct_sink(dataflow, task) else { continue };
             let Some(task_history) = history.task(task) else { continue };
             let Some(cut) = task_history.cut(checkpoint) else { continue };
             // A sink writes one output per input.
@@ -433,6 +468,14 @@ impl DirectSinkChecker {
                 findings.report(dataflow.subject(task), finding, witness);
             }
             let outputs = written.drain(..visible).collect();
+            if (self.has_partition_persist || delivery == Delivery::Aggregating)
+                && let Some(&(_, (root, ..))) = written.front()
+            {
+                let (root, generation) = (Some(root), history.generation_of(task));
+                let finding =
+                    Finding::PublishedEarly { task, root, generation, checkpoint, savepoint: None };
+                findings.report(dataflow.subject(task), finding, []);
+            }
             if self.confirmed.contains_key(&task) {
                 self.extra_messages -= visible as i64;
             }

@@ -73,7 +73,7 @@ impl History {
         self.observe(node, Observation::Executed { task, from, generation, root, child, group });
     }
     fn commit(&mut self, task: TaskId, number: u64, tuples: u64) {
-        self.acking(AckingEvent::Committed { task, number, tuples, waiting: 0 });
+        self.acking(AckingEvent::Committed { task, number, tuples, batches: 0, emitted: 0 });
     }
     fn publish(&mut self, offset: u64) {
         let (task, root, child) = (PUBLISH, root(offset), COUNTED);

@@ -15,10 +15,11 @@ const PARTS: [(&str, &str); 3] = [
 ];
 
 /// Tables whose keys name parts of the job.
-const NAMING_TABLES: [&str; 8] = [
+const NAMING_TABLES: [&str; 9] = [
     "topology.sinks.",
     "topology.services.",
     "topology.parallelism.",
+    "topology.executors.",
     "topology.cpu.",
     "rescaled-from.",
     "expected-rows.",

@@ -19,8 +19,18 @@ static KEYS: LazyLock<Vec<KeyDeclaration>> = LazyLock::new(|| {
     for table in &mut keys {
         table.keys.retain(|key| key.variant.iter().all(|variant| variant.values != ["generated"]));
     }
+    drop_keys_of_triggers(&mut keys);
     keys
 });
+
+fn drop_keys_of_triggers(keys: &mut [KeyDeclaration]) {
+    for key in keys {
+        if key.key == "on" {
+            key.keys.clear();
+        }
+        drop_keys_of_triggers(&mut key.keys);
+    }
+}
 
 /// Reasons for exemptions, by name.
 type Entries = BTreeMap<String, Option<String>>;
@@ -56,7 +66,8 @@ pub(super) fn drawn(job: &GeneratedJob, scenario: &Scenario) -> BTreeSet<String>
     let generate = KEYS.iter().find(|key| key.key == "generate").unwrap();
     let kinds = job.features.iter().filter(|(dimension, _)| *dimension == "job");
     let life = job.features.get(&("life", "several deployments")).map(|_| JobKind::Life.name());
-    for kind in kinds.map(|(_, kind)| *kind).chain([JobKind::Any.name()]).chain(life) {
+    let tiny = job.features.get(&("sizes", "independent")).map(|_| JobKind::Tiny.name());
+    for kind in kinds.map(|(_, kind)| *kind).chain([JobKind::Any.name()]).chain(life).chain(tiny) {
         names.extend([generate.id.clone(), value_name(generate, kind)]);
     }
     names

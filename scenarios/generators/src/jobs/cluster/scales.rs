@@ -1,0 +1,129 @@
+//! The sizes of a tiny job, and the scale of time.
+
+use crate::jobs::draft::{ClusterOption, Draft, options};
+use crate::jobs::records::{self, RECORD_COUNT};
+use crate::jobs::script::GENERATED_SCRIPT;
+
+pub(super) const SIZES: &[ClusterOption] = options! {
+    "independent", 1: [] => draw_sizes,
+};
+
+/// Half of the jobs that can have such a key draw it anew, whatever an alternative has set.
+const SIZE_KEYS: &[&str] = &[
+    "flow.batch = <<1|2|5>>",
+    "flow.credits = <<1|2|5|16>>",
+    "flow.fetch = <<1|3|20>>",
+    "cluster.slots = <<1|2>>",
+    "checkpoint.max-concurrent = <<1|2|3>>",
+    "checkpoint.retained = <<1|2|3>>",
+    "acking.max-pending = <<2|5|20>>",
+    "state.cache = <<1|3|8>>",
+    "state.max-files = <<2|3|5>>",
+];
+
+fn draw_sizes(draft: &mut Draft<'_>) {
+    for setting in SIZE_KEYS {
+        if draft.between(0, 1) == 0 {
+            draft.try_change(|draft| draft.set_all(&[setting]));
+        }
+    }
+}
+
+const HOUR: u64 = 3_600;
+
+/// A job that is not busy outlasts the five minutes after which a run skips time. After 256 gaps
+/// it skips more.
+pub(super) const WAITS: &[ClusterOption] = options! {
+    "busy", 9: [],
+    "quiet", 3, "time-skipped": [] => |draft| spread_records(draft, &[8, 16], &[600, 900]),
+    "hours", 2, "time-skipped" if waits_cheaply:
+        [] => |draft| spread_records(draft, &[8, 24], &[HOUR, 8 * HOUR]),
+    "days", 1, "time-skipped" if waits_cheaply:
+        [] => |draft| spread_records(draft, &[48], &[48 * HOUR]),
+    "many gaps", 1, "time-skipped" if skips_checkpoints:
+        [] => |draft| spread_records(draft, &[360], &[2 * HOUR]),
+};
+
+/// Replicas cost heartbeats. The short timers of object stores and of Cassandra end each skip.
+fn waits_cheaply(draft: &Draft<'_>) -> bool {
+    draft.has(("coordinators", "one"))
+        && !draft.sets("store.objects")
+        && !draft.job.settings.values().any(|value| value.contains("'cassandra'"))
+}
+
+fn skips_checkpoints(draft: &Draft<'_>) -> bool {
+    draft.is_tiny() && waits_cheaply(draft) && !draft.sets("recovery")
+}
+
+/// Removes the keys with which waits would be simulated in full. After hours of drift, each record
+/// arrives for minutes. A rare event can follow each record, and a minute follows each restart.
+pub(super) fn allow_skips(draft: &mut Draft<'_>) {
+    if waits(draft) {
+        draft.job.settings.remove("network.loss");
+        draft.job.settings.remove("phases.skip-quiet");
+        if !draft.has(("waits", "quiet")) {
+            draft.job.settings.remove("clock.drift");
+            draft.job.settings.remove("network.between-zones");
+            draft.job.settings.remove("rare-events");
+        }
+    }
+}
+
+/// Whether a job has drawn its own topics, and has little to do between their records.
+pub(super) fn can_wait(draft: &Draft<'_>) -> bool {
+    !draft.has(("job", "shipped"))
+        && !draft.has(("thresholds", "uneven load"))
+        && draft.job.settings.keys().any(|key| key.ends_with(RECORD_COUNT))
+        && !["queries", "expected-rows"].iter().any(|key| draft.sets(key))
+}
+
+pub(super) fn waits(draft: &Draft<'_>) -> bool {
+    WAITS[1..].iter().any(|scale| draft.has(("waits", scale.name)))
+}
+
+/// Replacements by which timers fire in the middle of a wait.
+const LONGER_TIMERS: &[(&str, &str)] = &[
+    ("by = 'idle'", "by = 'long-idle'"),
+    ("'300 ms'", "'30 s'"),
+    ("'700 ms'", "'20 s'"),
+    ("pt, INTERVAL '0.", "pt, INTERVAL '2"),
+    ("x.pt + INTERVAL '0.", "x.pt + INTERVAL '2"),
+];
+
+fn spread_records(draft: &mut Draft<'_>, counts: &[u64], seconds: &[u64]) {
+    let (keys, seconds) = (Vec::from_iter(draft.job.settings.keys().cloned()), draft.pick(seconds));
+    for topic in keys.iter().filter_map(|key| key.strip_suffix(RECORD_COUNT)) {
+        let count = draft.pick(counts);
+        records::set_size(draft, topic, *count, *seconds);
+    }
+    draft.set("checkpoint.interval", "'1s'");
+    // A job that never skips must not take minutes.
+    draft.set("limits.events", 3_000_000);
+    for key in ["topology.settings.components", &format!("scripts.{GENERATED_SCRIPT}")] {
+        let Some(text) = draft.job.settings.get_mut(key) else { continue };
+        for (short, long) in LONGER_TIMERS {
+            *text = text.replace(short, long);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::jobs::GeneratedJob;
+    use crate::jobs::series::Series;
+
+    #[test]
+    #[ignore = "slow: many seeds"]
+    fn each_longer_timer_occurs() {
+        let mut missing = super::LONGER_TIMERS.to_vec();
+        for seed in 0..2_000 {
+            let job = GeneratedJob::try_draw(seed, &[(Series::Waits, 1)], &|_| true, &[]);
+            let text = job.unwrap().text();
+            missing.retain(|(_, long)| !text.contains(long));
+            if missing.is_empty() {
+                return;
+            }
+        }
+        panic!("{missing:?}");
+    }
+}

@@ -1,0 +1,132 @@
+//! The series of jobs, which take the seeds in turn.
+//!
+//! A large job crosses many features at random. The jobs of the other series are *tiny*: they have
+//! few operators and faults, so nothing hides the case for which their number stands. They draw all
+//! else from the same dimensions, and have the same checks.
+
+use super::choice::{Feature, hash};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Series {
+    Large,
+    /// Each mechanism with each operation at each step.
+    Operations,
+    /// Each producer of a property of a SQL plan before each consumer.
+    Plans,
+    /// Long waits without any fault.
+    Waits,
+    /// Long waits with operations and faults.
+    DisturbedWaits,
+}
+
+/// Series, each with its number of seeds in one round.
+pub(super) type Round = [(Series, u64)];
+
+pub(super) const ALL: &Round = &[
+    (Series::Large, 11),
+    (Series::Operations, 9),
+    (Series::Plans, 2),
+    (Series::Waits, 1),
+    (Series::DisturbedWaits, 2),
+];
+pub(super) const LARGE: &Round = ALL.split_at(1).0;
+pub(super) const TINY: &Round = ALL.split_at(1).1;
+
+const CALM: Feature = ("run", "long and calm");
+
+/// A series, and the number of a job in it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Turn {
+    pub(super) series: Series,
+    pub(super) number: u64,
+}
+
+impl Turn {
+    pub(super) fn of_seed(seed: u64, round: &Round) -> Turn {
+        let length: u64 = round.iter().map(|(_, seeds)| seeds).sum();
+        let mut place = seed % length;
+        for &(series, seeds) in round {
+            if place < seeds {
+                return Turn { series, number: seed / length * seeds + place };
+            }
+            place -= seeds;
+        }
+        unreachable!("the place is within the round")
+    }
+
+    /// Returns the seed of the job's choices.
+    pub(super) fn key(self) -> u64 {
+        match self.series {
+            Series::Large => self.number,
+            tiny => hash(self.number, tiny as u64),
+        }
+    }
+}
+
+/// The features of a job whose operations come from the enumeration.
+const WITH_OPERATIONS: &[Feature] = &[
+    ("run", "any faults"),
+    ("operation", "none"),
+    ("life", "one deployment"),
+    ("consensus", "none"),
+    ("checkpoints", "on"),
+    ("chaos", "none"),
+];
+
+/// The features with which each table has one right result, and many operators cost little.
+const EXACT: &[Feature] = &[
+    CALM,
+    ("job", "script"),
+    ("recovery", "aligned"),
+    ("medium", "as it is"),
+    ("arrivals", "even"),
+    ("sink", "as it is"),
+    ("backend", "file"),
+    ("storage", "as it is"),
+    ("waits", "busy"),
+    ("time to live", "none"),
+    ("time zone", "none"),
+    ("option of tables", "none"),
+];
+
+/// The features with which a job does not wait, or loses its input meanwhile.
+const PREVENT_WAITS: &[Feature] = &[
+    ("waits", "busy"),
+    ("queries", "of state"),
+    ("thresholds", "uneven load"),
+    // A skip needs a moment without any message in flight.
+    ("flow", "slow network"),
+    ("flow of unaligned barriers", "slow credits"),
+    ("medium", "short retention"),
+];
+
+impl Series {
+    pub(super) fn allows(self, feature: Feature) -> bool {
+        let (fixed, excluded): (&[Feature], &[Feature]) = match self {
+            Series::Large => (&[], &[("waits", "hours"), ("waits", "days")]),
+            Series::Operations => (WITH_OPERATIONS, &[]),
+            Series::Plans => (EXACT, &[("execution", "batch")]),
+            Series::Waits => (&[CALM], PREVENT_WAITS),
+            Series::DisturbedWaits => (WITH_OPERATIONS, PREVENT_WAITS),
+        };
+        let fits = |own: &Feature| own.0 != feature.0 || *own == feature;
+        fixed.iter().all(fits) && !excluded.contains(&feature)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_thousand_seeds_give_each_series_consecutive_numbers() {
+        for first in [0, 7, 123_456, u64::MAX - 1_000] {
+            for &(series, seeds) in ALL {
+                let turns = (first..first + 1_000).map(|seed| Turn::of_seed(seed, ALL));
+                let own = Vec::from_iter(turns.filter(|turn| turn.series == series));
+                assert_eq!(own.len() as u64, 40 * seeds);
+                assert!(own.windows(2).all(|pair| pair[1].number == pair[0].number + 1));
+            }
+        }
+    }
+}

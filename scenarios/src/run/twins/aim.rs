@@ -1,0 +1,84 @@
+//! Finds the times of the operations that wait for a step of a protocol.
+//!
+//! An operator has only a clock. So the run is rehearsed up to each such step, and the plan gets a
+//! plain time. A request can then leave before the step, and arrive with it.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use stormglass_format::plan::{PlannedAction, PlannedFault, PlannedOperation, Trigger};
+use stormglass_format::scenario::{PlannedEventTrigger, Target};
+use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::hash::fingerprint;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::run::{Run, Setup};
+
+const MIN_GAP: Span = Span::millis(100);
+const MAX_DELAY: Span = Span::millis(1);
+
+impl Setup {
+    /// Moves each operation to its step. One whose step does not come during the input keeps its
+    /// time, and loses its `step`. The order of the operations stays.
+    pub(crate) fn with_aimed_operations(mut self) -> Setup {
+        let mut random = RandomStream::new(self.plan.seed, &[fingerprint(b"aim")]);
+        // A command takes effect when the leader has received and stored it.
+        let max_lead = self.scenario.network.latency.max * 2 + self.scenario.disk.sync;
+        for index in 0..self.plan.operations.len() {
+            let Some(step) = self.plan.operations[index].step.take() else { continue };
+            let Some(at) = self.clone().time_of_step(index, step.clone()) else { continue };
+            self.plan.operations[index].step = Some(step);
+            let lead = Span::nanos(random.between(0, max_lead.as_nanos().min(at.nanos())));
+            self.postpone_from(index, at - lead);
+        }
+        if let Some(life) = &mut self.upgrade {
+            life.operations.clone_from(&self.plan.operations);
+        }
+        self
+    }
+
+    /// Returns the operations that have a step, and whose request has left at their time. The
+    /// operator can be late, because it waits for the reply to an earlier request.
+    pub(crate) fn operations_in_time(&self, requests: &[Instant]) -> Vec<PlannedOperation> {
+        let all = self.upgrade.as_ref().map_or(&self.plan.operations, |life| &life.operations);
+        let is_in_time = |planned: &&PlannedOperation| {
+            let in_time = planned.at..planned.at + MAX_DELAY;
+            planned.step.is_some() && requests.iter().any(|at| in_time.contains(at))
+        };
+        all.iter().filter(is_in_time).cloned().collect()
+    }
+
+    fn postpone_from(&mut self, index: usize, until: Instant) {
+        let of_life = self.upgrade.iter_mut().flat_map(|life| &mut life.operations[index..]);
+        for operation in self.plan.operations[index..].iter_mut().chain(of_life) {
+            operation.at = operation.at.max(until);
+        }
+    }
+
+    /// Runs the job without the operations from `index` on, until a fault at the step would strike.
+    fn time_of_step(mut self, index: usize, mut step: PlannedEventTrigger) -> Option<Instant> {
+        // The previous request must not take the same step.
+        let previous = self.plan.operations[..index].last().map(|other| other.at + MIN_GAP);
+        let earliest = self.plan.operations[index].at.max(previous.unwrap_or(Instant::ZERO));
+        let end = Instant::ZERO + self.input_duration();
+        self.postpone_from(index, end);
+        step.since = step.since.max(Some(earliest.since(Instant::ZERO)));
+        let marker = self.plan.faults.len();
+        self.plan.faults.push(PlannedFault {
+            trigger: Trigger::On(step),
+            action: PlannedAction::Crash { down: None },
+            target: Target::Leader,
+            resolved: None,
+        });
+        let rehearsal = catch_unwind(AssertUnwindSafe(|| {
+            let mut run = Run::start(self);
+            while run.now() < end && run.advance(run.next_sample + Span::nanos(1)) {
+                if let Some(resolved) = &run.first.faults.states[marker].resolved {
+                    return Some(resolved.at);
+                }
+            }
+            None
+        }));
+        // The run itself reports the panics that it meets.
+        rehearsal.unwrap_or_default()
+    }
+}
