@@ -29,7 +29,7 @@ mod shortfall;
 const BRANCH_TRIAL: Span = Span::secs(1);
 /// Skipped time that a twin simulates in full.
 const WHOLE_SKIPS: Span = Span::mins(10);
-/// It simulates one of this many later skips. Days would take minutes.
+/// The twin simulates one of this many later skips. Days would take minutes.
 const LATER_SKIPS_ONE_IN: u64 = 100;
 /// Share by which the load of a component may depend on the scale.
 const SCALE_TOLERANCE: f64 = 0.125;

@@ -35,7 +35,7 @@ pub(super) struct SinkProducer {
     requests: u32,
     /// Logs of the partitions of the topic.
     partitions: Range<u16>,
-    /// Those for the task's records without a key. It uses them in turn.
+    /// The partitions for the task's records without a key, used in turn.
     own_partitions: VecDeque<u16>,
     routes: SortedMap<u16, Route>,
     /// Requests from the oldest one without an answer on.

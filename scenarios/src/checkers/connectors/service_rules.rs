@@ -22,7 +22,7 @@ use crate::checkers::succession::Succession;
 pub(crate) struct ServiceRules {
     topology: Arc<Topology>,
     addresses: ServiceAddresses,
-    /// That of the first job gets the reports about all jobs.
+    /// The first job's checker gets the reports about all jobs.
     shared: SharedTableChecker,
     checkers: Vec<(ServiceId, Name, Box<dyn ServiceChecker>)>,
 }
