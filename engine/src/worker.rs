@@ -46,7 +46,7 @@ mod coordinator_link;
 mod frames;
 mod health;
 mod queries;
-mod quiet;
+pub mod quiet;
 mod store_replies;
 mod task_driver;
 
@@ -247,6 +247,18 @@ impl Worker {
             } else {
                 task.waits(&self.cluster.recovery)
             })
+        })
+    }
+
+    /// Whether a task has tuples to execute or to send, or writes without a confirmation.
+    pub fn holds_rows(&self) -> bool {
+        self.tasks().any(|task| {
+            task.outbox.awaits_credit()
+                || match &task.role {
+                    Role::Source(_) => false,
+                    Role::Bolt(bolt) => bolt.inputs.has_tuples(),
+                    Role::Sink(sink) => sink.inputs.has_tuples() || sink.is_writing(&self.cluster),
+                }
         })
     }
 
@@ -807,7 +819,8 @@ impl Worker {
 
         let mut stores = Stores::connect(&self.cluster, cx);
         stores.suspicion.clone_from(&self.health.store_suspicion);
-        let links = Links { peers, stores, clients: ClientLinks::default() };
+        let clients = ClientLinks { silent: self.silent_services(), ..ClientLinks::default() };
+        let links = Links { peers, stores, clients };
         self.regions.push(Region {
             assignment: assignment.clone(),
             generation: assignment.generation,

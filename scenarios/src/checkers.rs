@@ -44,7 +44,9 @@ use crate::checkers::control_plane::{
     membership, missed_failure, operations, permanent_failure, raft, rebalance, restart_delay,
     restart_reason, stable_leader, task_ownership,
 };
-use crate::checkers::data_plane::{late_tuples, nonces, queryable_state, skipped_records, stall};
+use crate::checkers::data_plane::{
+    clocks, late_tuples, nonces, queryable_state, skipped_records, stall,
+};
 use crate::checkers::whole_input::{RunEnd, WholeInputCheck};
 use crate::outcome::fates::{Fate, FateRule};
 use crate::outcome::{ErrorFacts, LateRecord, Unjudged, Why};
@@ -179,6 +181,7 @@ checkers! {
     missed_failure: missed_failure::DetectionChecker,
     leader_term: leader_term::LeaderTermChecker,
     stall: stall::StallChecker,
+    clocks: clocks::ClockChecker,
     memory: store_memory::MemoryChecker,
     members: membership::MembershipChecker,
     brokers: kafka::BrokerChecker,
@@ -285,6 +288,10 @@ impl Checkers {
         }
         let checker = self.recovery.barriers_mut();
         checker.on_earlier_transaction(deployment, heir, witness, &mut self.findings)
+    }
+
+    pub(crate) const fn swap_shared_tables(&mut self, other: &mut Self) {
+        std::mem::swap(&mut self.common.services.shared, &mut other.common.services.shared);
     }
 
     /// Leaves the open transactions of a cancelled job to the checkers of its next deployment.

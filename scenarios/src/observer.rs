@@ -16,7 +16,7 @@ use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_cluster::raft::RaftPoint;
-use stormglass_cluster::services::locks::LockWait;
+use stormglass_cluster::services::locks::{HeldBack, LockWait};
 use stormglass_connectors::postgres::checker::SharedTableReport;
 use stormglass_engine::node::Node;
 use stormglass_flink_host::cluster::ClusterHost;
@@ -116,10 +116,16 @@ pub(crate) struct RunObserver {
     pub(crate) sums: Option<SumValidator>,
     /// The longest wait for a lock of another job, and its service.
     pub(crate) lock_wait: Option<(Span, NodeId)>,
+    /// The oldest transaction of another job that has hidden committed records, and its broker.
+    pub(crate) held_back: Option<(Span, NodeId)>,
+    /// The last time at which such records were hidden.
+    held_back_at: Instant,
+    transaction_timeout: Span,
     pub(crate) children: ChildJournal,
     /// The JVM side of a job of Flink.
     pub(crate) host: Option<Box<ClusterHost>>,
-    pub(crate) submitted: Vec<SubmittedObserver>,
+    /// The observers of the other jobs. Each gets the events of the processes in its layout.
+    pub(crate) submitted: Vec<RunObserver>,
 }
 
 #[derive(Clone, Debug)]
@@ -163,13 +169,6 @@ pub(crate) struct FiredFault {
     pub(crate) observation: u64,
 }
 
-/// The observer of another job. It receives the observations of the processes in `layout`.
-#[derive(Clone, Debug)]
-pub(crate) struct SubmittedObserver {
-    pub(crate) layout: ClusterLayout,
-    pub(crate) observer: RunObserver,
-}
-
 impl RunObserver {
     pub(crate) fn new(
         run: &RunDescription,
@@ -211,6 +210,9 @@ impl RunObserver {
             rows: None,
             trace: None,
             lock_wait: None,
+            held_back: None,
+            held_back_at: Instant::ZERO,
+            transaction_timeout: run.scenario.sink.transaction_timeout,
             children: ChildJournal::default(),
             host: ClusterHost::new(topology, &run.log).map(Box::new),
             sums: SumValidator::for_topology(topology),
@@ -232,7 +234,23 @@ impl RunObserver {
     pub(crate) fn cancel_triggers(&mut self) {
         self.triggers.clear();
         self.arm_triggers();
-        self.submitted.iter_mut().for_each(|job| job.observer.cancel_triggers());
+        self.submitted.iter_mut().for_each(Self::cancel_triggers);
+    }
+
+    /// Returns the last time at which a killed or failed job may rightly have hidden records of
+    /// this one. Only the timeout ends its transactions.
+    pub(crate) fn blocked_at(&self) -> Instant {
+        let expiry = |job: &Self| Some(job.checkers.aborted_at()? + job.transaction_timeout);
+        let last = self.submitted.iter().filter_map(expiry).fold(Instant::ZERO, Ord::max);
+        last.min(self.held_back_at)
+    }
+
+    /// Changes places with the observer of another job, which then watches the world.
+    pub(crate) fn swap_with_submitted(&mut self, index: usize) {
+        let mut others = std::mem::take(&mut self.submitted);
+        std::mem::swap(self, &mut others[index]);
+        self.checkers.swap_shared_tables(&mut others[index].checkers);
+        self.submitted = others;
     }
 
     /// Computes the counts at which the next triggers fire. A conditional trigger must see every
@@ -304,8 +322,7 @@ impl RunObserver {
         if self.submitted.is_empty() {
             return None;
         }
-        let other = self.submitted.iter_mut().find(|other| other.layout.contains(node))?;
-        Some(&mut other.observer)
+        self.submitted.iter_mut().find(|other| other.layout.contains(node))
     }
 
     pub(crate) fn phases(&self, now: Instant) -> ProtocolPhases {
@@ -361,6 +378,7 @@ impl RunObserver {
                         | AckingEvent::Failed { .. }
                         | AckingEvent::Unanchored { .. }
                         | AckingEvent::RowUsed { .. }
+                        | AckingEvent::StateHeld { .. }
                 )
                 | Observation::Queue(_)
                 | Observation::Table(_)
@@ -618,6 +636,10 @@ impl Watcher<Node> for RunObserver {
             (&mut self.trace, detail.downcast_ref())
         {
             trace.on_error(at, *task, &error.0);
+        }
+        if let Some(&HeldBack(age)) = detail.downcast_ref() {
+            self.held_back = self.held_back.max(Some((age, at.node)));
+            self.held_back_at = at.time;
         }
         if let Some(&LockWait(waited)) = detail.downcast_ref() {
             self.lock_wait = self.lock_wait.max(Some((waited, at.node)));

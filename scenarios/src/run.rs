@@ -406,8 +406,7 @@ impl Run {
 
     fn is_over(&self) -> bool {
         let observer = self.observer();
-        let mut observers =
-            observer.submitted.iter().map(|other| &other.observer).chain([observer]);
+        let mut observers = observer.submitted.iter().chain([observer]);
         let fail_fast = self.first.cluster.setup.fail_fast;
         fail_fast && observers.any(|observer| !observer.checkers.violations().is_empty())
             || self.first.cluster.setup.old_run().is_some_and(|old| !old.facts.has_started)

@@ -417,6 +417,11 @@ pub trait Context<P: Protocol> {
 
     /// Returns the server of which this process is a [part](crate::world::World::share_server).
     fn shared_server(&mut self) -> Option<&mut SharedServer> {
+        let machine = self.me().machine;
+        self.shared_server_at(machine)
+    }
+    /// Returns the server of any machine, also while that is down.
+    fn shared_server_at(&mut self, _machine: MachineId) -> Option<&mut SharedServer> {
         None
     }
 

@@ -16,6 +16,8 @@ pub struct SharedServer {
     pub rows: BTreeMap<u64, (u16, Vec<u8>)>,
     /// Number of the last write of each port that `rows` has.
     pub last_writes: SortedMap<u16, u32>,
+    /// The transactions that are open in each partition of a log, by partition and port.
+    pub open_transactions: SortedMap<(u64, u16), Vec<u32>>,
 }
 
 impl SharedServer {

@@ -508,11 +508,6 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
 }
 
 impl<P: Process, W> World<P, W> {
-    /// Swaps all state with another world, except the watchers.
-    pub fn swap(&mut self, other: &mut Self) {
-        core::mem::swap(self, other);
-        core::mem::swap(&mut self.watcher, &mut other.watcher);
-    }
     /// Continues with the random streams of [`World::fork`] `n`, in place.
     pub fn reseed(&mut self, n: u64) {
         self.kernel.reseed(n);

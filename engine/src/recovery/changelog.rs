@@ -19,6 +19,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::cluster::Recovery;
 use stormglass_cluster::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
@@ -44,6 +45,8 @@ pub mod bugs;
 
 /// Number of unconfirmed transactions at which a task stops taking input.
 const MAX_UNCONFIRMED: usize = 64;
+/// Limits the cost of the fingerprint that each transaction reports.
+const MAX_REPORTED_KEYS: usize = 100;
 /// Delay before a task subscribes at the next broker.
 const SUBSCRIBE_DELAY: Span = Span::millis(50);
 
@@ -66,7 +69,7 @@ impl ChangelogTask {
     fn send(&self, task: TaskId, request: ChangelogRequest, env: &mut Env) {
         let packet_size = env.cluster.store.packet.0;
         let mut client = env.changelog_client(task);
-        let broker = client.nodes()[self.refusals % client.nodes().len()];
+        let broker = client.choose_node(client.nodes(), 0, self.refusals);
         if let ChangelogRequest::Commit(transaction) = &request {
             if self.is_reconnecting {
                 return;
@@ -97,9 +100,11 @@ impl ChangelogTask {
             runtime.has_local_copy = true;
         }
         let can_reuse_state = !is_replicated || !is_source(&runtime.role);
-        // A standby's uncommitted changes will never be committed.
-        let dirty =
-            self.is_standby && runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
+        // A standby's uncommitted changes will never be committed. Timers make some without input.
+        let dirty = self.is_standby
+            && (runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty)
+                || matches!(&runtime.role, Role::Bolt(bolt) if bolt.states.keyed.as_deref()
+                    .is_some_and(|state| !state.clone().take_changes().is_empty())));
         let retained =
             runtime.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
                 let (consumed, received) = (progress.consumed.batches, progress.next_batch);
@@ -253,6 +258,7 @@ impl ChangelogTask {
         }
         progress.unconfirmed.push_back(transaction.clone());
         runtime.outbox.set_topic_full(progress.unconfirmed.len() >= MAX_UNCONFIRMED);
+        report_state(runtime.id, &runtime.role, progress.transactions, false, env);
         self.send(runtime.id, ChangelogRequest::Commit(transaction), env);
     }
 }
@@ -332,6 +338,7 @@ impl TaskRecovery for ChangelogTask {
             let node = Some(env.cx.me()).filter(|_| !is_replicated || is_source(&runtime.role));
             progress.incarnation =
                 TaskIncarnation { node, first_transaction: progress.transactions };
+            report_state(task, &runtime.role, progress.transactions, true, env);
             if !is_source(&runtime.role) {
                 let (generation, tuples) = (env.generation, progress.consumed.tuples);
                 env.cx.observe(Observation::Acking(AckingEvent::Began {
@@ -444,6 +451,29 @@ impl TaskRecovery for ChangelogTask {
     fn after_event(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         self.collect_output(runtime, env);
     }
+}
+
+fn report_state(task: TaskId, role: &Role, transactions: u64, is_restored: bool, env: &mut Env) {
+    let Role::Bolt(bolt) = role else { return };
+    if bolt.states.is_empty() {
+        return;
+    }
+    let mix = |a: u64, b: u64| fingerprint(&[Value::Int(a as i64), Value::Int(b as i64)]);
+    let clock = env.component(task).timing.watermark_slot;
+    let reset = clock.filter(|_| !env.cluster.checkpoint.event_time);
+    let cells = (0..).zip(bolt.states.operator.iter().flat_map(|state| state.values()));
+    let kept = cells.filter(|(slot, _)| Some(*slot) != reset);
+    let mut print =
+        kept.fold(0, |print, (_, cell)| mix(print, fingerprint(core::slice::from_ref(cell))));
+    let rows = bolt.states.keyed.iter().flat_map(|state| state.all_rows());
+    // A row of nulls means the same as none.
+    let rows = rows.filter(|(.., row)| row.iter().any(|cell| *cell != Value::Null));
+    let rows = Vec::from_iter(rows.take(MAX_REPORTED_KEYS + 1));
+    if rows.len() <= MAX_REPORTED_KEYS {
+        rows.iter().for_each(|(_, key, row)| print ^= mix(fingerprint(key), fingerprint(row)));
+    }
+    let held = AckingEvent::StateHeld { task, transactions, is_restored, print };
+    env.cx.observe(Observation::Acking(held));
 }
 
 fn is_source(role: &Role) -> bool {

@@ -110,6 +110,12 @@ impl Sink {
         if self.has_room() { sink.wait() } else { Some(Wait::Acceptance { records: sink.awaited }) }
     }
 
+    /// Whether the service owes a confirmation. At most once, no flush follows the records.
+    pub(crate) fn is_writing(&self, cluster: &Cluster) -> bool {
+        let Output::Connector(sink) = &self.writer else { return false };
+        sink.wait().is_some() || sink.awaited > 0 && cluster.recovery.is_at_most_once()
+    }
+
     pub(crate) fn is_fully_committed(&self) -> bool {
         !matches!(&self.writer, Output::Connector(sink) if !sink.is_fully_committed())
     }

@@ -24,7 +24,7 @@ use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::Probe;
 use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 
 use super::emitter::Emitter;
 use super::links::{Env, TaskResult, tuples_per_slice};
@@ -93,6 +93,17 @@ pub(crate) struct Source {
     batch_started_at: Option<Instant>,
     /// End offsets of batches, if a replayed batch must have the same records.
     batch_ends: Option<Box<BatchEnds>>,
+}
+
+/// An open partition with an idle timeout.
+#[derive(Clone, Copy, Debug)]
+pub struct IdlenessStatus {
+    pub task: TaskId,
+    pub time: PartitionTime,
+    pub timeout: Span,
+    pub next: Root,
+    /// Number of fetch replies per partition of the task. Each reply can make one idle.
+    pub rounds: u64,
 }
 
 impl Source {
@@ -342,6 +353,22 @@ impl Source {
         } else {
             self.time.as_ref().filter(|_| !self.is_stopped)?.next_idleness()
         }
+    }
+
+    /// Returns `None` while a record can arrive without moving a position.
+    pub(crate) fn idleness(&self) -> Option<impl Iterator<Item = IdlenessStatus>> {
+        let may_replay = self.tracker.as_ref().is_some_and(|tracker| {
+            tracker.pending.in_flight_count() + tracker.pending.replay_queue().len() > 0
+        });
+        let own = self.time.as_ref().filter(|_| !may_replay && !self.shares_queue())?;
+        let (task, timeout) = (self.task, own.strategy.idle?);
+        let rounds = own.replies.checked_div(self.positions.len() as u64)?;
+        let open = own.progress.partitions.iter().filter(|time| !time.has_ended);
+        Some(open.filter_map(move |&time| {
+            let next =
+                *self.fetch_positions().iter().find(|it| it.partition() == time.partition)?;
+            Some(IdlenessStatus { task, time, timeout, next, rounds })
+        }))
     }
 
     pub(crate) fn reader_timer_role(&self) -> TimerRole {

@@ -13,7 +13,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::{MAIN, Worker};
 
 /// Time without a reply after which a process of a service is pinged with each heartbeat.
-const PING_AFTER: Span = Span::secs(15);
+const PING_AFTER: Span = Span::secs(3);
 /// Minimum number of unanswered pings before a timeout.
 const MIN_PINGS: u64 = 3;
 /// Time without a reply after which its connections are closed (Kafka's `request.timeout.ms`).
@@ -48,7 +48,15 @@ impl Worker {
         }
     }
 
-    /// Closes the connections to a process that hangs, if its clients can try another one.
+    /// Returns the processes that have left a ping unanswered for a whole heartbeat interval.
+    pub(super) fn silent_services(&self) -> Vec<NodeId> {
+        let interval = self.cluster.control.heartbeat_interval;
+        let all = self.health.silent_heartbeats.iter();
+        let silent = all.filter(|(_, count)| interval * **count >= PING_AFTER + interval * 2);
+        silent.map(|(node, _)| *node).collect()
+    }
+
+    /// Pings all processes of replicated services, and closes the connections to those that hang.
     pub(super) fn leave_silent_services(&mut self, cx: &mut Cx) {
         let (cluster, shared) = (&self.cluster, &self.cluster.shared_topics);
         let own = cluster.topology.services().iter().zip(&cluster.services);
@@ -60,12 +68,6 @@ impl Worker {
         }
         let interval = cluster.control.heartbeat_interval;
         for node in replicas {
-            let clients = self.regions.iter().flat_map(|region| &region.links.clients.open);
-            let open = clients.filter(|(_, link)| link.is_open && link.node == node);
-            let conns = Vec::from_iter(open.filter_map(|(_, link)| link.conn));
-            if conns.is_empty() {
-                continue;
-            }
             let heartbeats = self.health.silent_heartbeats.entry(node).or_default();
             let silence = interval * *heartbeats;
             *heartbeats += 1;
@@ -73,7 +75,9 @@ impl Worker {
                 cx.send(node, Message::service(ClientId::SERVICE, Ping));
             }
             if silence >= REQUEST_TIMEOUT.max(PING_AFTER + interval * MIN_PINGS) {
-                for conn in conns {
+                let clients = self.regions.iter().flat_map(|region| &region.links.clients.open);
+                let open = clients.filter(|(_, link)| link.is_open && link.node == node);
+                for conn in Vec::from_iter(open.filter_map(|(_, link)| link.conn)) {
                     cx.close(conn);
                     self.on_closed(conn, node, cx);
                 }

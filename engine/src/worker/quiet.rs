@@ -1,13 +1,35 @@
 //! A worker in [quiet time](stormglass_cluster::quiet).
 
+use stormglass_api::ids::TaskId;
 use stormglass_cluster::quiet::{QuietSkip, TimerRole};
+use stormglass_sim::node::Lane;
 use stormglass_sim::time::Instant;
 
 use super::Worker;
+pub use crate::task::source::IdlenessStatus;
 use crate::task::source::Source;
 use crate::task::timer_tokens::{TaskTimer, Token};
 
 impl Worker {
+    /// Returns an early processing-time timer of each task that may fire one.
+    pub fn processing_timers(&self) -> impl Iterator<Item = (TaskId, Lane, i64)> {
+        let running =
+            self.regions.iter().filter(move |region| region.is_running && !self.is_shut_down);
+        running.flat_map(move |region| {
+            region.tasks.iter().filter_map(move |task| {
+                let id = task.runtime.id;
+                let has_timers =
+                    self.cluster.topology.component_of(id).timing.has_processing_timers;
+                let at = has_timers.then(|| task.processing_timer())??;
+                Some((id, region.assignment.lane_of(id), at))
+            })
+        })
+    }
+
+    pub fn idleness(&self) -> impl Iterator<Item = IdlenessStatus> {
+        self.sources().filter_map(|source| source.idleness()).flatten()
+    }
+
     pub(crate) fn next_work(&self) -> Option<Instant> {
         self.sources().filter_map(Source::next_work).min()
     }

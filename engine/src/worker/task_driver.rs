@@ -361,6 +361,17 @@ impl Task {
         has_input && is_ready && self.recovery.may_execute() && !self.runtime.outbox.is_stalled()
     }
 
+    pub(crate) fn processing_timer(&self) -> Option<i64> {
+        let TaskRuntime { role: Role::Bolt(bolt), outbox, .. } = &self.runtime else { return None };
+        let is_free =
+            self.runtime.is_ready() && self.recovery.may_execute() && !outbox.is_stalled();
+        bolt.states
+            .keyed
+            .as_ref()
+            .filter(|_| is_free && !bolt.is_stopped)?
+            .sample_processing_timer()
+    }
+
     /// Returns all that the task waits for, except input.
     pub(crate) fn waits(&self, recovery: &Recovery) -> Vec<Wait> {
         let TaskRuntime { role, outbox, uploads, stage, .. } = &self.runtime;

@@ -220,6 +220,7 @@ impl Names<'_> {
             Pending::Committed { partition, committed, records } => {
                 part(committed, records, partition) + " are committed"
             }
+            Pending::HeldRows => "its tasks still hold rows".into(),
             Pending::Stop => "it has not stopped for its upgrade".into(),
             Pending::Waiting { batches } => {
                 format!("{} in topics between tasks", plural(batches.into(), "batch"))

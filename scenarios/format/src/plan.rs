@@ -163,8 +163,8 @@ impl Plan {
 
     /// Returns the time that the job has to finish. It may meet each lasting fault only in the
     /// recovery from another.
-    pub fn drain_timeout(&self, scenario: &Scenario) -> Span {
-        scenario.drain_timeout() * (1 + self.permanent_faults())
+    pub fn drain_timeout(&self, scenario: &Scenario, input_duration: Span) -> Span {
+        scenario.drain_timeout(input_duration) * (1 + self.permanent_faults())
     }
 
     /// Returns a copy without the times and targets that a run resolved, so that each fault fires

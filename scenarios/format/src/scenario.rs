@@ -421,11 +421,12 @@ impl Scenario {
 
     /// Returns the time that the job has to finish after the last fault and the end of the input
     /// (`phases.lull`). This is at least the worst case of a failover and a checkpoint.
-    pub fn drain_timeout(&self) -> Span {
+    pub fn drain_timeout(&self, input_duration: Span) -> Span {
         // A job that just keeps up still has its initial backlog at the end.
-        let default = DEFAULT_LULL + self.input.backlog.unwrap_or_default();
+        let backlog = self.input.backlog.unwrap_or_default();
+        let recovery = self.max_recovery_time(self.replay.window.min(backlog + input_duration));
         // A source sees the last records only after `flow.poll`.
-        self.phases.lull.unwrap_or(default).max(self.max_recovery_time()).max(self.flow.poll * 2)
+        self.phases.lull.unwrap_or(DEFAULT_LULL + backlog).max(recovery).max(self.flow.poll * 2)
     }
 
     /// Returns `checkpoint.interval-during-backlog`, if it has an effect.
@@ -460,8 +461,8 @@ impl Scenario {
     }
 
     /// Returns the worst-case duration of a failover and a checkpoint with these settings.
-    fn max_recovery_time(&self) -> Span {
-        let Scenario { cluster, checkpoint, acking, replay, .. } = self;
+    fn max_recovery_time(&self, replay_window: Span) -> Span {
+        let Scenario { cluster, checkpoint, acking, .. } = self;
         let failover =
             cluster.heartbeat_timeout + cluster.worker_start_timeout + cluster.deploy_timeout;
         let delay = self.restart_strategy.map_or(Span::ZERO, |strategy| strategy.longest_delay());
@@ -474,7 +475,7 @@ impl Scenario {
         let acks = self.recovery.uses_acking();
         let ack_timeouts = if acks { acking.message_timeout * 2 } else { Span::ZERO };
         let replays = self.recovery == RecoveryMechanism::Replay;
-        let window = if replays { replay.window } else { Span::ZERO };
+        let window = if replays { replay_window } else { Span::ZERO };
         failover + delay + checkpointing + ack_timeouts + window + self.changelog.hand_over * 2
     }
 
@@ -515,7 +516,8 @@ impl TreeForm for Scenario {
         if from.find("sink.transaction-timeout").is_none() {
             // Raise the default timeout so that a long checkpoint interval needs no other key. A
             // new leader waits a full interval before its first checkpoint.
-            let longest = scenario.checkpoint.interval + scenario.max_recovery_time();
+            let longest =
+                scenario.checkpoint.interval + scenario.max_recovery_time(scenario.replay.window);
             scenario.sink.transaction_timeout = scenario.sink.transaction_timeout.max(longest);
         }
         Ok(scenario)

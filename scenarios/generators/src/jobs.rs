@@ -95,7 +95,9 @@ impl GeneratedJob {
         let combination =
             (turn.series == Series::Operations).then(|| Combination::numbered(turn.number));
         let fits_turn = |feature: Feature| {
-            turn.series.allows(feature) && combination.iter().all(|own| own.allows(feature))
+            turn.series.allows(feature)
+                && (turn.series != Series::Lives || cluster::operations::allows_upgrades(feature))
+                && combination.iter().all(|own| own.allows(feature))
         };
         // An override may need another mechanism than the turn has.
         let is_free =

@@ -15,6 +15,7 @@ use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::probes::Site;
 use stormglass_cluster::quiet::QuietSkip;
 use stormglass_connectors::cassandra::model::rows::LatestRows;
+use stormglass_engine::worker::quiet::IdlenessStatus;
 use stormglass_format::plan::{Plan, PlannedAction};
 use stormglass_format::scenario::{Harm, Operation, Role, Scenario};
 use stormglass_inputs::records;
@@ -149,7 +150,7 @@ impl FaultEffects {
 }
 
 /// Bounds of the rates of all clocks so far.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClockRates {
     fast_ppm: u32,
     slow_ppm: u32,
@@ -209,6 +210,9 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) ackers: Vec<AckerStatus>,
     /// Tasks of the newest generation that have input, room for their output, and an idle thread.
     pub(crate) runnable: Vec<RunnableTask>,
+    /// The time of a due processing-time timer of each task that is free to fire it.
+    pub(crate) due_timers: Vec<(NodeId, TaskId, i64)>,
+    pub(crate) idleness: Vec<(NodeId, IdlenessStatus)>,
     /// Rows of each node of the distributed table.
     pub(crate) tables: Vec<(NodeId, LatestRows)>,
     /// A worker that has tasks of the current assignment although its supervisor is not a member.

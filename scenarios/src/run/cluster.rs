@@ -10,10 +10,11 @@ use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::node::Node;
 use stormglass_engine::worker::Worker;
-use stormglass_format::scenario::Role;
+use stormglass_format::scenario::{Medium, Role};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::payload::Payload;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
 use stormglass_sim::world::{FileVersion, World};
@@ -194,6 +195,26 @@ impl SimulatedCluster {
             trace.end_at_first_rows(self.world.now(), &|sink| rows(sink).unwrap_or(0));
         }
         self.world.watcher_mut().trace = Some(trace);
+    }
+
+    /// Returns one machine for each reading of the clocks by which records arrive: those of
+    /// services, and those of workers if these read or generate records themselves.
+    pub(super) fn input_clocks(&self) -> SortedMap<(Instant, i32), MachineId> {
+        let SimulatedCluster { world, layout, setup, .. } = self;
+        let mut media = setup.scenario.topic_places().map(|place| place.medium);
+        let is_brokerless = media.any(|medium| !matches!(medium, None | Some(Medium::Topic)));
+        let hosts = world.processes().filter(|(node, process)| match process {
+            Node::Service(_) => layout.contains(*node),
+            Node::Worker(_) => is_brokerless,
+            _ => false,
+        });
+        let reading = |machine| {
+            Some((
+                (world.clock(machine).elapsed(world.now()), world.machine(machine)?.clock_ppm),
+                machine,
+            ))
+        };
+        hosts.filter_map(|(node, _)| reading(node.machine)).collect()
     }
 
     /// Returns the workers that are up.

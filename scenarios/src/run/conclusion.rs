@@ -38,6 +38,7 @@ pub(super) fn final_checks(
     }
     run.measure_shortfall();
     check_progress(run);
+    let are_rows_stranded = run.are_rows_stranded();
     let TopologyRun { cluster, faults, progress, event_times, .. } = run;
     let checkers = &mut cluster.world.watcher_mut().checkers;
     if cluster.setup.next_hand_over().is_some() && checkers.killed_at().is_some() {
@@ -50,7 +51,7 @@ pub(super) fn final_checks(
         // No task restores any more, and the reference can use the memory.
         cluster.world.watcher_mut().checkers.audit.auditor.forget_saved_states();
     }
-    sink_rows::compare_with_whole_input(cluster, progress, without_expiry);
+    sink_rows::compare_with_whole_input(cluster, progress, are_rows_stranded, without_expiry);
     inspect::inspect_leaks(cluster);
     let is_last = true;
     cluster.sample_gauges(is_last);
@@ -235,6 +236,8 @@ fn pending_work(run: &TopologyRun) -> Option<Pending> {
     let checkers = &run.cluster.world.watcher().checkers;
     if checkers.failure().is_some() && checkers.killed_at().is_none() {
         None
+    } else if run.are_rows_stranded() {
+        Some(Pending::HeldRows)
     } else if run.progress.has_finished(&run.cluster) {
         let must_stop = run.cluster.setup.next_hand_over().is_some() && !run.is_hand_over_due();
         must_stop.then_some(Pending::Stop)
@@ -246,7 +249,7 @@ fn pending_work(run: &TopologyRun) -> Option<Pending> {
 /// Judges a job with pending work: it is overloaded, its data is gone, or it breaks `progress`.
 fn check_progress(run: &mut TopologyRun) {
     let pending = pending_work(run);
-    if pending.is_some() && run.overload.is_none() {
+    if pending.is_some_and(|work| work != Pending::HeldRows) && run.overload.is_none() {
         // The rate of a job that stands still explains nothing.
         run.shortfall = None;
         run.overload = run.test_progress(Backlog::Pending);
@@ -272,6 +275,10 @@ fn check_progress(run: &mut TopologyRun) {
     match lost_topic {
         Some(proofs) => checkers.on_input_destroyed(standstill, proofs),
         None => checkers.on_standstill(standstill),
+    }
+    if faults.has_permanent() && !checkers.violations().is_empty() {
+        // No commit is overdue while a fault lasts. The run is broken, but its outputs only wait.
+        checkers.recovery.on_cut_short(Instant::ZERO);
     }
 }
 

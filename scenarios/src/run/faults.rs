@@ -176,7 +176,8 @@ impl FaultInjector {
         if action.is_permanent() {
             steps.retain(|(_, step)| !is_repair(step));
             let expanded = steps.iter().flat_map(|(_, step)| cluster.expand_domain(step));
-            self.states[fault].permanent = expanded.collect();
+            let of_all_jobs = expanded.flat_map(|it| fault_steps::for_all_instances(cluster, &it));
+            self.states[fault].permanent = of_all_jobs.collect();
         }
         if action.kind() == ActionKind::Partition
             && let [(_, Fault::Cut { links: Links::Pairs(pairs), .. })] = &steps[..]

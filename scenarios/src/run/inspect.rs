@@ -1,7 +1,7 @@
 //! Inspects the world for the checkers, to find what no process reports: which processes are free
 //! of faults, which files and how much memory the stores hold, and which tasks are waiting.
 
-use stormglass_api::ids::{Generation, Partition, Root};
+use stormglass_api::ids::{Generation, Partition, Root, TaskId};
 use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
 use stormglass_cluster::raft::{Membership, ReplicaId};
 use stormglass_connectors::cassandra::model::rows::LatestRows;
@@ -169,6 +169,9 @@ impl Inspector {
             (node, MembershipSize { voters, joint: membership.is_joint() })
         };
         let workers = Vec::from_iter(cluster.current_workers());
+        let idleness = workers
+            .iter()
+            .flat_map(|&(node, worker)| worker.idleness().map(move |status| (node, status)));
         let snapshot = ClusterSnapshot {
             now,
             last_disturbed: &self.disturbed,
@@ -180,6 +183,8 @@ impl Inspector {
             uploads: uploads(cluster),
             ackers: ackers(cluster, &workers),
             runnable: runnable_tasks(cluster, &workers),
+            due_timers: due_timers(cluster, &workers),
+            idleness: idleness.collect(),
             tables: cluster.by_component(table_nodes(cluster)),
             non_member: non_member_worker(cluster),
             memberships: memberships(cluster).map(summarize).collect(),
@@ -233,9 +238,11 @@ impl Inspector {
         let targets =
             faults.states.iter().filter_map(|state| state.target_until).map(|(node, _)| node);
         nodes.extend(targets.filter(|node| cluster.world.is_disk_slowed(node.machine)));
-        for (planned, state) in active {
+        if !active.is_empty() {
             let own = cluster.world.nodes().filter(|node| cluster.layout.depends_on(*node));
-            nodes.extend(own.filter(|node| affects(cluster, planned, state, *node)));
+            nodes.extend(own.filter(|node| {
+                active.iter().any(|(planned, state)| affects(cluster, planned, state, *node))
+            }));
         }
         if !nodes.is_empty() {
             self.next_inspection = self.next_inspection.min(now + DEFAULT_INTERVAL);
@@ -353,6 +360,24 @@ fn runnable_tasks(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> 
         }
     }
     runnable
+}
+
+fn due_timers(
+    cluster: &SimulatedCluster,
+    workers: &[(NodeId, &Worker)],
+) -> Vec<(NodeId, TaskId, i64)> {
+    let (world, mut due) = (&cluster.world, Vec::new());
+    for &(node, worker) in workers {
+        for (task, lane, at) in worker.processing_timers() {
+            // A machine timer does not follow a jump of the wall clock.
+            let clock = world.clock(node.machine).wall(world.now());
+            let clock = clock.since(Instant::ZERO + cluster.setup.clock_jumps());
+            if at < clock.as_millis() && !world.is_lane_busy(node, lane) {
+                due.push((node, task, at));
+            }
+        }
+    }
+    due
 }
 
 fn leaked_memory(cluster: &SimulatedCluster) -> Option<LeakedMemory> {

@@ -113,9 +113,9 @@ fn allowance(setup: &Setup) -> Work {
     let downtime = hand_overs.map(|how| how.downtime.as_nanos()).fold(0, u64::saturating_add);
     let busy_nanos =
         records::duration(log).as_nanos().max(last_fault.nanos()).saturating_add(downtime);
-    // The drain timeout counts twice.
-    let seconds =
-        busy_nanos / 1_000_000_000 + plan.drain_timeout(scenario).as_nanos() / 500_000_000;
+    let lull = plan.drain_timeout(scenario, records::duration(log));
+    // The lull counts twice.
+    let seconds = busy_nanos / 1_000_000_000 + lull.as_nanos() / 500_000_000;
     let size = ClusterLayout::new(scenario).machines().len() as u64 + u64::from(topology.tasks());
     let idle = seconds.saturating_mul(size * IDLE_EVENTS).min(MAX_IDLE_EVENTS);
     let own = Work {

@@ -30,6 +30,7 @@ use crate::outcome::{RestartFacts, RunOutcome};
 pub(super) fn compare_with_whole_input(
     cluster: &mut SimulatedCluster,
     progress: &Progress,
+    are_rows_stranded: bool,
     without_expiry: &dyn Fn() -> Vec<ResultFacts>,
 ) {
     let is_end_cut_off = progress.is_end_cut_off(cluster);
@@ -65,6 +66,7 @@ pub(super) fn compare_with_whole_input(
     let (kernel_events, late) = (0, 0); // Neither affects `replayed`.
     observer.checkers.compare_tables(&RunEnd {
         is_end_cut_off,
+        are_rows_stranded,
         seed: plan.seed,
         restarts: generations.saturating_sub(first).max(is_continued.into()),
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,

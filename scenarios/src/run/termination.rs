@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use stormglass_api::time::END;
 use stormglass_cluster::quiet::QuietSkip;
 use stormglass_format::plan::PlannedAction as Action;
-use stormglass_format::scenario::{Role, StopMode};
+use stormglass_format::scenario::{Operation, RecoveryMechanism, Role, StopMode};
 use stormglass_inputs::records;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::pending::Pending;
@@ -29,17 +29,24 @@ const COMMIT_SAMPLES: Span = Span::secs(1);
 /// Number of lulls for which a job may keep a resource saturated without progress.
 const MAX_BUSY_LULLS: u64 = 10;
 
+/// Number of events without progress after which a run no longer waits for the rest of its input.
+const MAX_FUTILE_EVENTS: u64 = 250_000;
+
 /// The progress of a job, and the time that it has to finish.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
     pub input_duration: Span,
+    /// The last time at which the job had to wait: for input by a slow clock, or for another job.
+    waiting_at: Instant,
     /// Time from which the job can see the end of a topic that another job publishes.
     sealed_at: Instant,
     /// Time that the job has to finish after the input has ended and the last fault has healed.
     pub lull: Span,
     /// Time of the first sample at which all work was done.
     pub complete_at: Option<Instant>,
-    final_watermark: FinalWatermark,
+    last_rows: LastRows,
+    /// Time since which tasks have held rows at each sample, although all records are done.
+    held_since: Option<Instant>,
     /// Time of the first sample at which the job had ended, if another deployment follows.
     pub stopped_at: Option<Instant>,
     progress: u64,
@@ -54,12 +61,18 @@ pub(super) struct Progress {
     commits: u64,
     /// Time at which `commits` last rose, or nothing waited for a commit.
     committed_at: Instant,
+    /// Total of progress and commits during the input.
+    steps: u64,
+    /// The world's events when `steps` last changed, or the job owed no step.
+    pub events_at_step: u64,
+    /// Time at which [`MAX_FUTILE_EVENTS`] had passed since then.
+    stalled_at: Option<Instant>,
 }
 
-/// A final watermark, or rows that it has fired, still under way when all records are done. A
-/// source can send it without a record, so that no ack and no offset covers them.
+/// Rows that are still under way when all records are done, because no ack and no offset covers
+/// them: those of a final watermark, unanchored ones, and all with at-most-once delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum FinalWatermark {
+enum LastRows {
     #[default]
     NotAwaited,
     Awaited,
@@ -76,7 +89,7 @@ impl Progress {
         Progress {
             input_duration,
             sealed_at,
-            lull: setup.plan.drain_timeout(&setup.scenario) + replay,
+            lull: setup.plan.drain_timeout(&setup.scenario, input_duration) + replay,
             ..Self::default()
         }
     }
@@ -85,23 +98,35 @@ impl Progress {
     pub(super) fn sample(&mut self, cluster: &SimulatedCluster, now: Instant) {
         let observer = cluster.world.watcher();
         let acking = !cluster.setup.scenario.recovery.takes_checkpoints();
+        let progress = || observer.metrics.progress(acking) + observer.children.progress();
+        let has_input_ended = now >= Instant::ZERO + self.input_duration;
         if now >= self.committed_at + COMMIT_SAMPLES {
-            let commits = if acking {
-                observer.metrics.progress(acking) + observer.children.progress()
-            } else {
-                observer.metrics.checkpoints.completed
-            };
+            let commits = if acking { progress() } else { observer.metrics.checkpoints.completed };
             let is_awaited = !acking || observer.checkers.recovery.in_flight() > 0;
             // A job that works off its backlog can be set to take no checkpoints.
             let delays_checkpoints = cluster.setup.scenario.interval_during_backlog().is_some()
                 && observer.metrics.catch_up.iter().any(|job| job.behind_until > self.committed_at);
             let is_awaited = is_awaited && !delays_checkpoints;
+            let is_restarting = now < observer.activity.disturbed_at + self.lull.scale(1, 2);
+            let (steps, events) = (commits + progress(), cluster.world.events());
+            if has_input_ended {
+                self.stalled_at = None;
+            } else if steps != self.steps || !(is_awaited || is_restarting) {
+                (self.steps, self.events_at_step, self.stalled_at) = (steps, events, None);
+            } else if events > self.events_at_step + MAX_FUTILE_EVENTS {
+                self.stalled_at.get_or_insert(now);
+            }
             if commits != self.commits || !is_awaited || self.committed_at == Instant::ZERO {
                 (self.commits, self.committed_at) = (commits, now);
             }
         }
-        if self.complete_at.is_none() && now >= Instant::ZERO + self.input_duration {
-            let progress = observer.metrics.progress(acking) + observer.children.progress();
+        if self.complete_at.is_none() && has_input_ended {
+            let end = Instant::ZERO + self.input_duration;
+            if cluster.input_clocks().iter().any(|(&(elapsed, _), _)| elapsed < end) {
+                self.waiting_at = now;
+            }
+            self.waiting_at = self.waiting_at.max(observer.blocked_at());
+            let progress = progress();
             if progress > self.progress {
                 (self.progress, self.advanced_at) = (progress, now);
                 self.exceeded = LimitCounts::of(cluster);
@@ -111,6 +136,7 @@ impl Progress {
 
     /// Keeps skipped quiet time from counting as a standstill, unless acks are outstanding.
     pub(super) fn on_skip(&mut self, cluster: &SimulatedCluster, skip: QuietSkip) {
+        self.stalled_at = None;
         if cluster.setup.scenario.recovery.takes_checkpoints() {
             self.committed_at += skip.checkpoint_delay;
         } else if cluster.world.watcher().checkers.recovery.in_flight() == 0 {
@@ -127,45 +153,56 @@ impl Progress {
         if self.complete_at.is_none() && now >= self.sealed_at && is_complete() {
             self.complete_at = Some(now);
         }
-        if self.complete_at.is_some() && has_untracked_watermarks(cluster) {
-            self.sample_final_watermark(cluster, now);
+        if self.complete_at.is_some() && has_untracked_rows(cluster) {
+            self.sample_last_rows(cluster, now);
         }
     }
 
-    fn sample_final_watermark(&mut self, cluster: &SimulatedCluster, now: Instant) {
+    fn sample_last_rows(&mut self, cluster: &SimulatedCluster, now: Instant) {
         // A broken link ends in a restart, which can fire the lost rows again.
-        let is_watched = self.final_watermark != FinalWatermark::NotAwaited;
+        let is_watched = self.last_rows != LastRows::NotAwaited;
         let awaits_restart = cluster
             .current_workers()
             .any(|(_, worker)| worker.has_broken_link() || is_watched && !worker.is_running());
+        let holds_rows =
+            has_acking(cluster) && cluster.current_workers().any(|(_, worker)| worker.holds_rows());
+        self.held_since = holds_rows.then_some(self.held_since.unwrap_or(now));
+        // The grace period covers shorter waits, which ticks can repeat for ever.
+        let is_held = self.held_since.is_some_and(|at| now.since(at) >= GRACE_PERIOD.scale(1, 3));
         if awaits_restart
+            || is_held
             || has_hanging_data(cluster)
             || expects_final_watermark(cluster) && lacks_final_watermark(cluster)
         {
-            self.final_watermark = FinalWatermark::Awaited;
-        } else if self.final_watermark == FinalWatermark::Awaited {
-            self.final_watermark = FinalWatermark::ArrivedAt(now);
+            self.last_rows = LastRows::Awaited;
+        } else if self.last_rows == LastRows::Awaited {
+            self.last_rows = LastRows::ArrivedAt(now);
         }
     }
 
-    /// Whether all work is done, and the rows of the final watermark have had time to appear.
+    /// Whether all work is done, and the last rows have had time to appear.
     pub(super) fn has_published_all(&self, cluster: &SimulatedCluster) -> bool {
         self.complete_at.is_some()
-            && match self.final_watermark {
-                FinalWatermark::NotAwaited => true,
-                FinalWatermark::Awaited => false,
-                FinalWatermark::ArrivedAt(at) => cluster.world.now() >= at + grace_period(cluster),
+            && match self.last_rows {
+                LastRows::NotAwaited => true,
+                LastRows::Awaited => false,
+                LastRows::ArrivedAt(at) => cluster.world.now() >= at + grace_period(cluster),
             }
     }
 
-    /// Whether the job was killed or has failed while rows of its final watermark could be under
-    /// way. Acks and offsets cover only the watermarks of records.
+    /// Whether the last rows are still awaited, or the restart that decides their fate is.
+    pub(super) fn awaits_last_rows(&self, cluster: &SimulatedCluster) -> bool {
+        self.last_rows == LastRows::Awaited
+            || self.last_rows != LastRows::NotAwaited && cluster.current_workers().next().is_none()
+    }
+
+    /// Whether the job was killed or has failed while its [`LastRows`] could be under way.
     pub(super) fn is_end_cut_off(&self, cluster: &SimulatedCluster) -> bool {
         let Some(aborted_at) = cluster.world.watcher().checkers.aborted_at() else { return false };
-        let arrived_at = match self.final_watermark {
-            FinalWatermark::NotAwaited => self.complete_at,
-            FinalWatermark::Awaited => None,
-            FinalWatermark::ArrivedAt(at) => Some(at),
+        let arrived_at = match self.last_rows {
+            LastRows::NotAwaited => self.complete_at,
+            LastRows::Awaited => None,
+            LastRows::ArrivedAt(at) => Some(at),
         };
         !cluster.setup.scenario.recovery.takes_checkpoints()
             && arrived_at.is_none_or(|at| aborted_at < at + grace_period(cluster))
@@ -239,7 +276,8 @@ impl Progress {
 
     /// Notes that work which `began` in time continues, which gives the job another lull.
     pub(super) fn on_busy(&mut self, began: Instant, now: Instant, faults: &FaultInjector) {
-        if began < self.advanced_at.max(faults.healed_at) + self.lull * MAX_BUSY_LULLS {
+        let since = self.stalled_at.unwrap_or(Instant::ZERO).max(self.advanced_at);
+        if began < since.max(faults.healed_at) + self.lull * MAX_BUSY_LULLS {
             self.overtime_until = now + self.lull;
         }
     }
@@ -262,13 +300,20 @@ impl Progress {
 
     /// Returns how long the job has left its work undone without faults, while more are to come.
     /// A whole lull ends the run, because the restart after a later fault could hide the cause.
+    /// The same holds for a stalled job, whose input can last for days.
     fn standstill(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> Span {
         let (now, plan) = (cluster.world.now(), &cluster.setup.plan);
         // An operator can take away all workers or a quorum, until a later operation.
-        let last_operation =
-            plan.operations.iter().map(|spec| spec.at).max().unwrap_or(Instant::ZERO);
-        let since = self.committed_at.max(faults.healed_at).max(last_operation);
-        faults.next_due().map_or(Span::ZERO, |_| now.since(since.max(self.advanced_at)))
+        let operations = plan.operations.iter();
+        let cures = operations.clone().filter(|spec| spec.at <= now || may_cure(&spec.operation));
+        let starts = [
+            faults
+                .next_due()
+                .map(|_| operations.fold(self.committed_at, |at, spec| at.max(spec.at))),
+            self.stalled_at.map(|start| cures.fold(start, |at, spec| at.max(spec.at))),
+        ];
+        let since = starts.into_iter().flatten().fold(now, Ord::min);
+        now.since(since.max(faults.healed_at).max(self.advanced_at))
     }
 
     /// Whether the job has done all its work, or an operator has killed it.
@@ -294,8 +339,14 @@ impl Progress {
 
     fn deadline(&self, faults: &FaultInjector) -> Instant {
         let end_of_input = Instant::ZERO + self.input_duration;
-        end_of_input.max(faults.healed_at) + self.lull
+        end_of_input.max(self.waiting_at).max(faults.healed_at) + self.lull
     }
+}
+
+/// Whether a correct job may stand still until this operation.
+fn may_cure(operation: &Operation) -> bool {
+    use Operation::{Activate, Coordinators, Join, Upgrade};
+    matches!(operation, Activate {} | Coordinators { .. } | Join { .. } | Upgrade { .. })
 }
 
 /// Returns the time by which clock faults can delay processing-time timers. A jump ahead counts
@@ -304,22 +355,37 @@ fn timer_delay(setup: &Setup) -> Span {
     if !setup.topology.components().iter().any(|bolt| bolt.timing.has_processing_timers) {
         return Span::ZERO;
     }
-    let shifts = setup.plan.faults.iter().map(|fault| match &fault.action {
-        Action::StepClock { by } | Action::SetClock { by } | Action::SmearClock { by, .. } => {
-            Span::nanos(by.0.unsigned_abs())
-        }
-        Action::StrobeClock { by, .. } => *by,
-        Action::FreezeClock { lasting, .. } => *lasting,
-        _ => Span::ZERO,
-    });
-    shifts.fold(Span::ZERO, |sum, shift| (sum + shift).min(MAX_TIMER_DELAY))
+    setup.clock_jumps().min(MAX_TIMER_DELAY)
 }
 
-/// Whether a live job has event time, and no checkpoint shows how far its watermarks have come.
-fn has_untracked_watermarks(cluster: &SimulatedCluster) -> bool {
+impl Setup {
+    /// Returns the total by which faults move wall clocks.
+    pub(super) fn clock_jumps(&self) -> Span {
+        let shifts = self.plan.faults.iter().map(|fault| match &fault.action {
+            Action::StepClock { by } | Action::SmearClock { by, .. } => {
+                Span::nanos(by.0.unsigned_abs())
+            }
+            Action::SetClock { by } => {
+                Span::nanos(by.0.unsigned_abs()) + self.scenario.clock.offset
+            }
+            Action::StrobeClock { by, .. } => *by,
+            Action::FreezeClock { lasting, .. } => *lasting,
+            _ => Span::ZERO,
+        });
+        shifts.fold(Span::ZERO, |sum, shift| sum + shift)
+    }
+}
+
+fn has_acking(cluster: &SimulatedCluster) -> bool {
+    use RecoveryMechanism::{Acking, Replay, StatefulBolts};
+    matches!(cluster.setup.scenario.recovery, Acking | Replay | StatefulBolts)
+}
+
+/// Whether a live job can have [`LastRows`].
+fn has_untracked_rows(cluster: &SimulatedCluster) -> bool {
     let mut components = cluster.setup.topology.components().iter();
     !cluster.setup.scenario.recovery.takes_checkpoints()
-        && components.any(|bolt| bolt.timing.watermark_slot.is_some())
+        && (has_acking(cluster) || components.any(|bolt| bolt.timing.watermark_slot.is_some()))
         && cluster.world.watcher().checkers.killed_at().is_none()
 }
 

@@ -8,7 +8,7 @@ use super::faults::FaultInjector;
 use super::inspect::account::AccountSampler;
 use super::inspect::load::ResourceSampler;
 use super::inspect::quiet::QuietTime;
-use super::inspect::{Inspector, load};
+use super::inspect::{Inspector, healthy_core, load};
 use super::other_jobs::topic_sealer::TopicSealer;
 use super::setup::Setup;
 use super::termination::Progress;
@@ -175,6 +175,14 @@ impl TopologyRun {
     pub(super) fn is_input_broken(&self) -> bool {
         !self.cluster.world.watcher().checkers.violations().is_empty()
             && self.faults.has_lost_changes(&self.cluster)
+    }
+
+    /// Whether all records are done, but rows have not arrived, and no healthy core is left.
+    pub(super) fn are_rows_stranded(&self) -> bool {
+        let TopologyRun { cluster, faults, progress, .. } = self;
+        progress.awaits_last_rows(cluster)
+            && cluster.world.watcher().checkers.aborted_at().is_none()
+            && healthy_core::loss_proof(cluster, faults).is_some()
     }
 
     fn is_job_over(&self) -> bool {

@@ -13,14 +13,14 @@ use stormglass_cluster::probes::Probe;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
-use stormglass_flink_rules::{DefectEffect, HazardKind, fine_times_of, flink_defects};
+use stormglass_flink_rules::{DefectEffect, HazardKind, fine_times_of};
 use stormglass_format::UnusedKeys;
 use stormglass_format::allowance::Allowance;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom};
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
-use stormglass_reference_sql::flink_defects::defects_on;
+use stormglass_reference_sql::flink_defects::defects_on_any;
 use stormglass_reference_sql::schedule::{InputStep, StepRecord};
 use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_sim::time::Span;
@@ -69,6 +69,11 @@ pub(super) fn of_run(
         warnings.extend(cluster.world.watcher().checkers.recovery.open_transactions());
         warnings.extend(silent_sinks(cluster, outcome));
         warnings.extend(stalled_watermarks(cluster, event_times));
+    }
+    if let Some((age, node)) = cluster.world.watcher().held_back
+        && age >= LOCK_WAIT_THRESHOLD
+    {
+        warnings.push(Warning::HeldBack { service: Name(cluster.layout.name(node)), age });
     }
     if let Some((waited, node)) = cluster.world.watcher().lock_wait
         && waited >= LOCK_WAIT_THRESHOLD
@@ -173,15 +178,15 @@ fn known_defects(
         let fine = own.filter(|placed| fine_times_of(&placed.record).next().is_some());
         records.extend(fine.take(SEARCHED_RECORDS));
     }
-    let mut defects = if is_known { Vec::new() } else { flink_defects(script) };
+    let mut orders = Vec::new();
     let has_files = is_known || !records.is_empty();
     for records in reading_orders(records).into_iter().filter(|_| has_files) {
         let empty = InputStep { clock: scenario.clock_epoch().as_millis(), ..InputStep::default() };
         let step = |record| InputStep { records: vec![record], ..empty.clone() };
         let last = InputStep { ended: tables.clone(), ..empty.clone() };
-        let steps = Vec::from_iter(records.into_iter().map(step).chain([last]));
-        defects.extend(defects_on(script, &steps));
+        orders.push(Vec::from_iter(records.into_iter().map(step).chain([last])));
     }
+    let mut defects = defects_on_any(script, &orders, is_known);
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
     // A run shows whether a race has happened. Hosted Flink does not report late records.
     let differs = !outcome.findings.is_empty() || outcome.deviations().next().is_some();

@@ -78,7 +78,9 @@ impl Concern {
             | O::Activated { .. }
             | O::Killed { .. }
             | O::StateLost { .. } => Concern::Job,
-            O::Acking(A::RowUsed { .. } | A::Unanchored { .. }) => return None,
+            O::Acking(A::RowUsed { .. } | A::StateHeld { .. } | A::Unanchored { .. }) => {
+                return None;
+            }
             O::Queue(_) | O::Acking(_) | O::Table(_) | O::Aggregated { .. } | O::RowKept { .. } => {
                 let mut concern = None;
                 observation.facts(&mut |name, fact| match (name, fact) {

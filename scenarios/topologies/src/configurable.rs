@@ -215,7 +215,7 @@ impl Vertex {
 }
 
 const WATERMARKS: &[&str] =
-    &["bounded", "idle", "long-idle", "aligned", "aligned-idle", "counted", "untimed"];
+    &["bounded", "idle", "long-idle", "aligned", "aligned-idle", "counted", "numbered", "untimed"];
 
 fn known_kind<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     let operators = OPERATORS.iter().map(|kind| kind.name);
@@ -448,7 +448,11 @@ pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
         }
         let component = match kind.as_str() {
             "spout" => {
-                let events = if by == "counted" { Events::Counted } else { Events::Plain };
+                let events = match by.as_str() {
+                    "counted" => Events::Counted,
+                    "numbered" => Events::Numbered,
+                    _ => Events::Plain,
+                };
                 let spout = builder.spout(name, events, *tasks).reads(&from[0]);
                 if by != "untimed" {
                     spout.watermarks("time", vertex.watermarks());

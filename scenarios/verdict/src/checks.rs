@@ -126,6 +126,10 @@ named! {
     LockNotReleased { service: Name, waited: Span }:
         "a write to {service} waited {waited} for another job's lock: that job is down, or both \
         are in a deadlock, which a restart by `checkpoint.tolerated-failures = 0` would end",
+    /// Another job that writes the same topic has held back the last stable offset.
+    HeldBack { service: Name, age: Span }:
+        "committed records in {service} were hidden from `read_committed` by another job's \
+        transaction, which was open for at least {age}",
     /// Transactions of tasks with changelogs have timed out.
     TransactionsExpired { count: u64, timeout: Span }:
         "{count:transaction} outlasted `sink.transaction-timeout` ({timeout}), so tasks dropped \
@@ -281,6 +285,7 @@ impl Warning {
     pub fn in_topology(mut self, topology: &str) -> Warning {
         if let Warning::NothingPublished { sink: name, .. }
         | Warning::NothingToLookUp { bolt: name, .. }
+        | Warning::HeldBack { service: name, .. }
         | Warning::LockWait { service: name, .. }
         | Warning::LockNotReleased { service: name, .. }
         | Warning::MetadataIgnored { table: name, .. }

@@ -603,6 +603,10 @@ findings! {
     VersionAltered { task: TaskId, version: Option<CheckpointId> }:
         "{task} went back to {version:version # of its state|empty state}, but with other \
         contents than it had",
+    /// A task began with another state than its changelog stands for.
+    LoggedStateAltered { task: TaskId, transactions: u64 }:
+        "{task} restored its state after {transactions:transaction}, but with other contents than \
+        it had",
     /// A source started its replay too late to rebuild the state.
     BegunTooLate { task: TaskId, root: Root, expected: Root, window: Span }:
         "{task} began with {root}; the last {window} before its committed offset begin with \

@@ -31,6 +31,8 @@ pub enum Pending {
     RecordsGone { next: Root, records: u64 },
     /// A component fails on the same record every time.
     RecordFails { root: Root, component: ComponentId, times: u64 },
+    /// Rows that tasks hold, and that no ack covers.
+    HeldRows,
     /// The stop of the job for an upgrade.
     Stop,
 }

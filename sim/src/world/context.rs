@@ -8,8 +8,8 @@ use crate::fault::ArmedId;
 use crate::machine::memory::ReserveResult;
 use crate::node::{
     BlockingDisk, BugOf, ConnId, Context, DiskOp, DiskTicket, Event, IoStep, Lane, LentDisk,
-    MessageOf, Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol, RareEventOf,
-    SiteOf, TimerId, Work, WriteError,
+    MachineId, MessageOf, Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol,
+    RareEventOf, SiteOf, TimerId, Work, WriteError,
 };
 use crate::shared_server::SharedServer;
 use crate::time::{Instant, Span};
@@ -230,8 +230,8 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
     }
 
     #[inline]
-    fn shared_server(&mut self) -> Option<&mut SharedServer> {
-        self.kernel.machine(self.me.machine).server.as_mut().filter(|_| !self.stopped)
+    fn shared_server_at(&mut self, machine: MachineId) -> Option<&mut SharedServer> {
+        self.kernel.machine(machine).server.as_mut().filter(|_| !self.stopped)
     }
 
     fn sleep(&mut self, lane: Lane, duration: Span) {

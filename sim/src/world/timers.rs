@@ -18,7 +18,7 @@ pub struct PendingTimer {
     pub at: Instant,
 }
 
-/// The monotonic clock of a machine. It converts no true time that lies in the past.
+/// The clocks of a machine. They convert no true time that lies in the past.
 #[derive(Clone, Copy, Debug)]
 pub struct MachineClock<'w>(&'w Clock);
 
@@ -33,6 +33,10 @@ impl MachineClock<'_> {
     pub fn elapsed(self, at: Instant) -> Instant {
         self.0.monotonic(at)
     }
+    pub fn wall(self, at: Instant) -> Instant {
+        self.0.wall(at)
+    }
+
     /// Returns the span that the clock measures between two true times.
     #[inline]
     pub fn measure(self, from: Instant, until: Instant) -> Span {

@@ -22,11 +22,17 @@ pub fn add_alternatives() -> Fallible<()> {
     let offered = BTreeSet::from_iter(jobs.iter().flat_map(|job| job.offered.clone()));
     let missing = Vec::from_iter(offered.into_iter().filter(|feature| count(&jobs, feature) == 0));
     for wanted in &missing {
-        for at in 0..jobs.len() {
-            if !jobs[at].offered.contains(wanted) || count(&jobs, wanted) == JOBS_PER_ALTERNATIVE {
-                continue;
+        let (offering, others): (Vec<_>, Vec<_>) =
+            (0..jobs.len()).partition(|at| jobs[*at].offered.contains(wanted));
+        // The features that all offering jobs share lead another job to the same offer.
+        let features = offering.iter().map(|at| jobs[*at].features.clone());
+        let mut shared = features.reduce(|shared, next| &shared & &next).unwrap_or_default();
+        shared.retain(|(dimension, _)| *dimension != wanted.0);
+        for at in offering.into_iter().chain(others.into_iter().rev()) {
+            if count(&jobs, wanted) == JOBS_PER_ALTERNATIVE {
+                break;
             }
-            let Some((row, job)) = steer(at as u64, *wanted) else { continue };
+            let Some((row, job)) = steer(at as u64, *wanted, &shared) else { continue };
             if jobs[at].features.difference(&job.features).all(|lost| count(&jobs, lost) > 1) {
                 (lines[at + 1], jobs[at]) = (format!("{at}:{row}"), job);
                 println!("{wanted:?} is in row {}", lines[at + 1]);
@@ -44,12 +50,17 @@ fn count(jobs: &[GeneratedJob], feature: &Feature) -> usize {
     jobs.iter().filter(|job| job.features.contains(feature)).count()
 }
 
-/// Returns the row with which a job takes an alternative, and else makes its old choices.
-fn steer(seed: u64, wanted: Feature) -> Option<(ArrayRow, GeneratedJob)> {
+/// Returns the row with which a job takes `wanted` and `shared`, and else makes its old choices.
+fn steer(
+    seed: u64,
+    wanted: Feature,
+    shared: &BTreeSet<Feature>,
+) -> Option<(ArrayRow, GeneratedJob)> {
     let (old, marks) = (ArrayRow::of_seed(seed), RefCell::new(BTreeSet::new()));
     let steered = GeneratedJob::draw_with(seed, &|_| true, &[], &|offer| {
-        let mut candidates = offer.candidates.iter();
-        let at = candidates.position(|candidate| (offer.dimension, candidate.name) == wanted);
+        let mut features =
+            offer.candidates.iter().map(|candidate| (offer.dimension, candidate.name));
+        let at = features.position(|feature| feature == wanted || shared.contains(&feature));
         let at = at.unwrap_or_else(|| old.choose(offer));
         if at != offer.favourite() {
             marks.borrow_mut().insert(offer.candidates[at].mark);

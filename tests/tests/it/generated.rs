@@ -21,7 +21,7 @@ mod tiny;
 
 /// Default seeds, which have the first 300 large jobs. Later ones run for the few alternatives that
 /// they do not judge, and the hard cases and inputs that they miss.
-const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS * 25 / 11 + 25;
+const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS * 50 / 15 + 50;
 /// Number of jobs at which any range of seeds must cover every alternative.
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
@@ -160,6 +160,12 @@ fn a_rehearsal_goes_on_after_a_trigger_at_the_time_of_a_sample() {
 }
 
 #[test]
+fn an_at_most_once_run_waits_for_the_rows_that_tasks_hold() {
+    run_saved("rows-await-a-leader", 0, None);
+    run_saved("rows-await-a-thread", 0, Some("overloaded"));
+}
+
+#[test]
 fn a_new_leader_may_list_a_write_that_the_old_one_never_reported() {
     run_saved("unreported-write", 9_731_957, None);
 }
@@ -178,6 +184,16 @@ fn a_run_waits_for_the_checkpoint_that_covers_its_last_writes() {
 #[test]
 fn an_empty_partition_holds_up_no_other_when_few_records_may_be_pending() {
     run_saved("timers-into-a-queue", 22, None);
+}
+
+#[test]
+fn a_task_that_becomes_a_standby_drops_the_changes_of_its_timers() {
+    run_saved("timer-before-standby", 5, None);
+}
+
+#[test]
+fn a_partition_becomes_idle_by_the_clock_of_its_worker() {
+    run_saved("idle-by-a-fast-clock", 22, None);
 }
 
 #[test]

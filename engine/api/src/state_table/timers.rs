@@ -240,6 +240,14 @@ impl KeyedState {
         self.due_timer(domain, i64::MAX).map(|(at, _)| at)
     }
 
+    /// Returns the earliest processing-time timer of the first 200 rows, without the index.
+    pub fn sample_processing_timer(&self) -> Option<i64> {
+        let slot = self.timers_cell()?;
+        let all = (0..self.rows.len().min(200)).flat_map(|at| times(self.rows.cell(at, slot)));
+        let own = all.filter_map(decode_time).filter(|time| time.0 == TimeDomain::Processing);
+        own.map(|(_, at)| at).min()
+    }
+
     /// Removes the earliest timer in a time domain if it is due by `until`, and makes its key
     /// current. Returns its time, and writes its key to `key`.
     pub fn pop_timer(&mut self, domain: TimeDomain, until: i64, key: &mut Key) -> Option<i64> {

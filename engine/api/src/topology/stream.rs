@@ -118,6 +118,8 @@ impl Declarer {
         self
     }
     /// Declares a situation that a campaign must reach, even if no run calls its `sometimes`.
+    ///
+    /// Not drawn: the demand is for many seeds of one job, but each seed draws another job.
     pub fn sometimes(&mut self, name: &'static str) -> &mut Self {
         self.sometimes.push(name);
         self

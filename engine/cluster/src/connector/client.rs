@@ -57,6 +57,8 @@ pub struct ClientLinks {
     pub open: Vec<(ClientId, Link)>,
     /// Clients that have failed the job.
     pub failed: Vec<ClientId>,
+    /// Processes that did not answer the worker's pings when the generation began.
+    pub silent: Vec<NodeId>,
 }
 
 impl<'a, 'b> ServiceClient<'a, 'b> {
@@ -66,6 +68,15 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
 
     pub fn nodes(&self) -> &'a [NodeId] {
         self.nodes
+    }
+
+    /// Returns the process to try after `failures` others. Each round begins at index `first`, and
+    /// has the silent processes last, because a generation can end before their timeout.
+    pub fn choose_node(&self, nodes: &[NodeId], first: usize, failures: usize) -> NodeId {
+        let round = (first..first + nodes.len()).map(|at| nodes[at % nodes.len()]);
+        let silent = round.clone().filter(|node| self.links.silent.contains(node));
+        let mut order = round.filter(|node| !self.links.silent.contains(node)).chain(silent);
+        order.nth(failures % nodes.len()).expect("a round has each process")
     }
 
     pub fn cluster(&self) -> &'a Arc<Cluster> {

@@ -131,6 +131,19 @@ pub enum AckingEvent {
         #[hex]
         row: u64,
     },
+    /// With changelogs: the state with which a bolt ends a transaction, or begins.
+    #[text = "{task} {is_restored:restored|logged} its state after {transactions:transaction}"]
+    StateHeld {
+        /// The task.
+        task: TaskId,
+        /// Number of transactions, over all incarnations.
+        transactions: u64,
+        /// Whether the task begins with it.
+        is_restored: bool,
+        /// Fingerprint of the state. It leaves keyed state of more than 100 keys aside.
+        #[hex]
+        print: u64,
+    },
 }
 
 /// Reason why a keyed task reports the version of its state.

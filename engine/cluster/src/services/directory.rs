@@ -10,7 +10,7 @@ use smol_str::SmolStr;
 use stormglass_api::planted::{PlantedBug, RareEvent};
 use stormglass_sim::node::{
     BlockingDisk, ConnId, Context, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane,
-    NodeId, SharedServer, TimerId, Work, WriteError,
+    MachineId, NodeId, SharedServer, TimerId, Work, WriteError,
 };
 use stormglass_sim::time::{Instant, Span};
 
@@ -101,7 +101,7 @@ impl Context<ClusterProtocol> for Confined<'_, '_> {
         set_timer(lane: Lane, after: Span, token: u64) -> TimerId;
         cancel_timer(timer: TimerId) -> bool;
         random() -> u64;
-        shared_server() -> Option<&mut SharedServer>;
+        shared_server_at(machine: MachineId) -> Option<&mut SharedServer>;
         spend(lane: Lane, duration: Span);
         sleep(lane: Lane, duration: Span);
         reserve(site: Site, part: u32, bytes: u64) -> bool;

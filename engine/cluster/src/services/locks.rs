@@ -35,6 +35,10 @@ pub fn foreign_row(table: &str, key: u64, cx: &mut Cx) -> Option<Option<SinkReco
 #[derive(Clone, Copy, Debug)]
 pub struct LockWait(pub Span);
 
+/// Report of the age of another job's open transaction, which hides committed records.
+#[derive(Clone, Copy, Debug)]
+pub struct HeldBack(pub Span);
+
 #[derive(Clone, Debug)]
 struct WaitingRequest {
     conn: ConnId,

@@ -19,13 +19,14 @@ use stormglass_cluster::message::Message;
 use stormglass_cluster::message::console::{ConsoleMessage, ConsoleRequest};
 use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::message::service::{ClientId, Envelope, Ping};
-use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_cluster::probes::Probe;
 use stormglass_cluster::quiet::{IdleTimer, QuietSkip, TimerRole};
 use stormglass_cluster::services::fence::Fence;
+use stormglass_cluster::services::locks::HeldBack;
 use stormglass_cluster::services::replies::Replies;
-use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
+use stormglass_sim::node::{ConnId, Event, Lane, NodeId, TimerId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
@@ -72,6 +73,8 @@ pub struct Broker {
     waiting: SortedMap<u64, (Arc<Envelope>, ConnId)>,
     next_token: u64,
     fetch_wait: Span,
+    /// Timer of the next check for the end of another job's transaction.
+    foreign_timer: Option<TimerId>,
 }
 
 /// A fault that serves fetches from `records` before the requested offset, until a deadline.
@@ -120,8 +123,9 @@ impl Broker {
         });
         let requests = numbers.map(|number| {
             let layout = Arc::clone(&layout);
-            let log =
-                LogSettings { layout, number, partition: partition_of(number), is_idempotent };
+            let partition = partition_of(number);
+            let is_named = setup.resource() == Resource::Service;
+            let log = LogSettings { layout, number, partition, is_idempotent, is_named };
             let group = group.filter(|_| number == COORDINATOR_LOG);
             RequestLog::new(
                 logs.input_count() + usize::from(number),
@@ -142,6 +146,7 @@ impl Broker {
             rewind_fault: None,
             waiting: SortedMap::new(),
             next_token: 0,
+            foreign_timer: None,
             fetch_wait: cluster.recovery.fetch_wait(),
         }
     }
@@ -200,7 +205,8 @@ impl ServiceProcess for Broker {
         let is_expiry = self.requests.first().is_some_and(|log| log.has_timer(timer.id));
         let is_replicated = self.replicas.as_ref().is_none_or(|all| all.is_idle(&self.logs));
         let is_settled = self.requests.iter().all(|log| log.state.is_settled());
-        TimerRole::Poll.only_if(is_replicated && !is_expiry && is_settled)
+        let is_held_back = self.foreign_timer.is_some();
+        TimerRole::Poll.only_if(is_replicated && !is_expiry && is_settled && !is_held_back)
     }
 
     fn on_skip(&mut self, skip: QuietSkip) {
@@ -238,6 +244,10 @@ impl ServiceProcess for Broker {
                 if self.requests.first().is_some_and(|log| log.has_timer(*timer)) =>
             {
                 self.requests.iter_mut().for_each(|requests| requests.on_expiry_timer());
+                return self.on_logs_changed(cx);
+            }
+            (Event::Timer { timer, .. }, _) if self.foreign_timer == Some(*timer) => {
+                self.foreign_timer = None;
                 return self.on_logs_changed(cx);
             }
             (Event::Timer { timer, .. }, Some(replicas)) => {
@@ -309,7 +319,9 @@ impl ServiceProcess for Broker {
 impl Broker {
     fn leads(&self, number: usize) -> bool {
         let leads = |log: &RequestLog| {
-            self.replicas.as_ref().is_none_or(|manager| manager.is_leader(log.log))
+            self.replicas
+                .as_ref()
+                .is_none_or(|all| all.is_leader(log.log) && !all.is_fenced(log.log))
         };
         self.requests.get(number).is_some_and(leads)
     }
@@ -344,6 +356,12 @@ impl Broker {
             if self.leads(number) && self.requests[number].append_if_due(&mut self.logs, cx) {
                 self.on_appended(cx);
             }
+        }
+        if self.foreign_timer.is_none()
+            && let Some(age) = self.requests.iter().filter_map(|log| log.held_back(cx)).max()
+        {
+            cx.detail(&HeldBack(age));
+            self.foreign_timer = Some(cx.set_timer(Lane(0), COMMIT_WAIT, 0));
         }
     }
 
@@ -438,6 +456,13 @@ impl Broker {
             if !waited && !topic.has_records(fetch) {
                 return self.hold_fetch(request, conn, *max_wait, cx);
             }
+            let logs = self.layout.read.clone().chain([COORDINATOR_LOG]);
+            let logs = logs.map(|number| self.requests[usize::from(number)].log);
+            if !topic.has_records(fetch) && !topic.is_sealed() && self.is_any_stale(logs, cx.now())
+            {
+                self.replies.forget(conn);
+                return cx.close(conn);
+            }
             let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
             let reply = Message::service(request.client, topic.reply(fetch, limit));
             return self.replies.write(conn, reply, cx);
@@ -473,13 +498,19 @@ impl Broker {
             if !waited {
                 return self.delay_fetch(request, fetch, conn, cx);
             }
-            if self.replicas.as_ref().is_some_and(|replicas| replicas.is_stale(fetch, cx.now())) {
+            let logs =
+                fetch.from.iter().filter_map(|(partition, _)| self.logs.index_of(*partition));
+            if self.is_any_stale(logs, cx.now()) {
                 self.replies.forget(conn);
                 return cx.close(conn);
             }
         }
         let records = Records { trimmed, ..Records::reply(fetch, self.logs.input(), ranges) };
         self.replies.write(conn, Message::service(request.client, records), cx);
+    }
+
+    fn is_any_stale(&self, mut logs: impl Iterator<Item = usize>, now: Instant) -> bool {
+        self.replicas.as_ref().is_some_and(|all| logs.any(|at| all.is_stale(at, &self.logs, now)))
     }
 
     /// Delays a fetch until a record arrives in one of its partitions, or the maximum wait is over.

@@ -31,6 +31,8 @@ stormglass_api::planted_bugs! {
         "a partition confirms the marker of an aborted transaction, but does not write it",
     COMMIT_COMPLETED_TWICE = "commit-completed-twice" from "KIP-98: a successor repeats the commit":
         "a task's inbox appends the records that the coordinator of a transaction sends again",
+    STABLE_OFFSET_STUCK = "stable-offset-stuck" from "an offset that only its holder advances":
+        "a partition hides committed records although the transaction of another job has ended",
     FETCH_AWAITED_FOREVER = "fetch-awaited-forever" from "KAFKA-8950":
         "a source still waits for the answer of a broker that it has lost, and never asks again",
 }

@@ -32,7 +32,7 @@ use super::producer::SinkProducer;
 
 /// Number of buffered records at which a transaction's records are sent before its pre-commit.
 const BUFFER_RECORDS: usize = 2_000;
-/// Number of records for which the sink asks for one acknowledgement.
+/// Number of records for which the sink asks for one acknowledgement, if flushes cover the rest.
 const ACK_EVERY: u32 = 1_000;
 
 #[derive(Clone, Debug, Default)]
@@ -120,7 +120,7 @@ impl SinkWriter for TopicWriter {
         let records = core::mem::take(&mut self.buffered_records) as u32;
         cx.await_acceptance(records);
         self.unacknowledged += records;
-        let is_due = self.unacknowledged >= ACK_EVERY;
+        let is_due = self.unacknowledged >= ACK_EVERY || cx.cluster().recovery.is_at_most_once();
         let ack = if is_due { core::mem::take(&mut self.unacknowledged) } else { 0 };
         let batches = core::mem::take(&mut self.buffer);
         self.send(SinkRequest::Produce(batches, ack), cx);

@@ -24,7 +24,7 @@ pub(super) struct TopicSource {
 impl TopicSource {
     fn broker(&self, cx: &mut SourceContext) -> NodeId {
         let first = usize::from(cx.host().me().machine.0);
-        cx.nodes()[(first + self.lost_connections) % cx.nodes().len()]
+        cx.choose_node(cx.nodes(), first, self.lost_connections)
     }
 }
 
@@ -73,29 +73,29 @@ impl MessageBody for JoinedFetch {
 #[derive(Clone, Debug)]
 pub(crate) struct JoinedSource {
     brokers: Vec<NodeId>,
+    first: usize,
+    lost_connections: usize,
     /// The reader of the spout's own service, which keeps the offsets.
     own: Box<dyn SourceReader>,
 }
 
 impl JoinedSource {
     pub(crate) fn new(brokers: &[NodeId], task: TaskId, own: Box<dyn SourceReader>) -> Self {
-        let mut brokers = brokers.to_vec();
-        let first = usize::from(task.0) % brokers.len();
-        brokers.rotate_left(first);
-        JoinedSource { brokers, own }
+        JoinedSource { brokers: brokers.to_vec(), first: task.0.into(), lost_connections: 0, own }
     }
 }
 
 impl SourceReader for JoinedSource {
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
         let max_wait = cx.cluster().recovery.fetch_wait();
-        cx.send_to(self.brokers[0], JoinedFetch { fetch, max_wait });
+        let broker = cx.choose_node(&self.brokers, self.first, self.lost_connections);
+        cx.send_to(broker, JoinedFetch { fetch, max_wait });
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
         match event {
             ClientEvent::Disconnected { from } if self.brokers.contains(&from) => {
-                self.brokers.rotate_left(1);
+                self.lost_connections += 1;
                 cx.retry();
             }
             ClientEvent::Reply { from, .. } if self.brokers.contains(&from) => cx.on_event(event),

@@ -42,6 +42,7 @@ pub(super) mod entry;
 mod forwards;
 mod markers;
 pub(super) mod read_topic;
+pub(super) mod shared_topics;
 mod sink_topics;
 
 use changelog_topics::{ChangelogTopics, SavedTaskTopics};
@@ -49,6 +50,7 @@ use entry::{Entry, LogRequest, Reporter, StateChange, UpsertedRow};
 use forwards::{ForwardedRecord, Forwards};
 use markers::{Participants, WrittenMarkers};
 use read_topic::ReadTopic;
+use shared_topics::SharedPartitions;
 use sink_topics::{SinkTopics, SinkTransaction};
 
 pub(super) const INPUT_TOPIC: SmolStr = SmolStr::new_static("input");
@@ -64,6 +66,8 @@ pub(super) struct LogSettings {
     /// Number at the controller.
     pub(super) partition: Partition,
     pub(super) is_idempotent: bool,
+    /// Whether the service is neither `broker` nor `receiver`, where each job has its own topics.
+    pub(super) is_named: bool,
 }
 
 /// Next sequence number of each producer id, with its task and generation.
@@ -76,7 +80,7 @@ pub(super) struct BrokerState {
     pub(super) forwards: Forwards,
     pub(super) cluster: Arc<Cluster>,
     pub(super) topics: Topics,
-    sinks: SinkTopics,
+    pub(super) sinks: SinkTopics,
     pub(super) changelogs: ChangelogTopics,
     /// Rows of aggregating sinks.
     sums: SumTables,
@@ -149,6 +153,10 @@ impl BrokerState {
             ..BrokerSettings::default()
         });
         let mut sinks = SinkTopics::new(cluster, service, partitions, &mut topics);
+        if log.is_named {
+            let names = sinks.uncompacted(&topics);
+            sinks.shared = SharedPartitions::new(cluster, service, &log.layout, log.number, names);
+        }
         let mut read = cluster
             .shared_topics
             .published
@@ -231,6 +239,11 @@ impl BrokerState {
         match &entry.change {
             StateChange::WriteMarkers(at, all) if *at == self.sinks.markers.coordinator_offset => {
                 let written = all.iter().map(|&(id, _)| (id, self.sinks.readable_records(id)));
+                let change = StateChange::MarkersWritten(self.log.number, written.collect());
+                Some(LogRequest { log: COORDINATOR_LOG, change })
+            }
+            StateChange::Foreign(_) if !self.sinks.markers.readable.is_empty() => {
+                let written = self.sinks.markers.readable.iter().map(|(id, all)| (*id, Some(*all)));
                 let change = StateChange::MarkersWritten(self.log.number, written.collect());
                 Some(LogRequest { log: COORDINATOR_LOG, change })
             }
@@ -360,6 +373,15 @@ impl BrokerState {
             }
             StateChange::WriteMarkers(sent_at, markers) => {
                 sinks.write_markers(*sent_at, markers, topics, now, reporter.cx);
+            }
+            StateChange::Foreign(open) => {
+                let frees_all = open.is_empty() && sinks.held_back(now).is_some();
+                if !(frees_all && reporter.cx.bug(bugs::STABLE_OFFSET_STUCK)) {
+                    sinks.set_foreign(open, topics, now);
+                }
+                if self.log.number != COORDINATOR_LOG {
+                    sinks.note_readable(topics, now);
+                }
             }
             StateChange::MarkersWritten(log, written) => {
                 sinks.participants.on_written(*log, written)

@@ -47,8 +47,9 @@ pub(super) enum CatalogRequest {
         name: DataFile,
         rows: Vec<FileRow>,
     },
-    /// Asks for a reply when the earlier files are durable.
-    Flush(CheckpointId),
+    /// Asks for a reply when the earlier files are durable. A fenced writer gets none, because its
+    /// merges were dropped.
+    Flush((TaskId, Generation), CheckpointId),
     /// Reads the metadata of a table.
     Load {
         table: ComponentId,
@@ -182,7 +183,8 @@ impl ExternalSystem for TableCatalog {
                 assert!(self.files.insert(name, rows).is_none(), "a data file is written once");
                 CatalogReply::Progress(progress)
             }
-            CatalogRequest::Flush(id) => CatalogReply::Progress(SinkProgress::Flushed(id)),
+            CatalogRequest::Flush(writer, _) if self.is_fenced(writer) => return None,
+            CatalogRequest::Flush(_, id) => CatalogReply::Progress(SinkProgress::Flushed(id)),
             CatalogRequest::Load { table, writer, job_id } => self.metadata(table, writer, job_id),
             CatalogRequest::Commit { table, base, snapshot } => {
                 let TableSnapshot { writer, job_id, checkpoint, .. } = snapshot;

@@ -44,6 +44,11 @@ fn table_and_job(cx: &SinkContext) -> (ComponentId, u16) {
     (deployments.lasting_id(sink), deployments.of(client.generation).job_id)
 }
 
+fn request_flush(checkpoint: CheckpointId, cx: &mut SinkContext) {
+    let writer = (cx.id().task, cx.id().generation);
+    cx.send(CatalogRequest::Flush(writer, checkpoint));
+}
+
 fn writer_of(file: &Committable) -> TaskId {
     let (writer, ..): DataFile = file.value();
     writer
@@ -141,7 +146,7 @@ impl SinkWriter for TableWriter {
 
     fn flush(&mut self, checkpoint: CheckpointId, cx: &mut SinkContext) -> bool {
         if self.has_merged {
-            cx.send(CatalogRequest::Flush(checkpoint));
+            request_flush(checkpoint, cx);
         }
         core::mem::take(&mut self.has_merged)
     }
@@ -171,7 +176,7 @@ impl SinkCommitter for TableWriter {
             self.write_file(cx);
         }
         if !self.written.is_empty() {
-            cx.send(CatalogRequest::Flush(checkpoint));
+            request_flush(checkpoint, cx);
         }
         self.written.drain(..).map(|file| Committable::new(checkpoint, &file)).collect()
     }

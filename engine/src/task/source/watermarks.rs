@@ -19,10 +19,12 @@ use crate::task::links::Env;
 
 #[derive(Clone, Debug)]
 pub(super) struct SourceTime {
-    strategy: WatermarkStrategy,
+    pub(super) strategy: WatermarkStrategy,
     pub(super) progress: SourceProgress,
     /// The broker's log, known after the first reply.
     log: Option<InputLog>,
+    /// Number of fetch replies.
+    pub(super) replies: u64,
     last_record_at: Vec<(Partition, Instant)>,
     /// Event time of the slowest source task, as the coordinator last sent it.
     pub(super) slowest: i64,
@@ -65,6 +67,7 @@ impl SourceTime {
             strategy,
             progress: SourceProgress::default(),
             log: None,
+            replies: 0,
             last_record_at: Vec::new(),
             slowest: END,
             last_report_at: None,
@@ -128,6 +131,7 @@ impl SourceTime {
         cx: &mut Emitter,
     ) -> Option<Root> {
         let now = cx.env.cx.now();
+        self.replies += 1;
         if self.log.is_none() {
             self.log = Some(records.log.clone());
             self.hides_idleness =

@@ -127,3 +127,35 @@ fn a_timeout_of_work_that_hangs_is_no_overload() {
     let report = run("throttled-store", "");
     assert!(report.starts_with("holds"), "{report}");
 }
+
+#[test]
+fn the_lull_begins_when_a_slow_clock_has_reached_the_last_record() {
+    let report = run("slow-clock-for-hours", "");
+    assert!(report.starts_with("holds"), "{report}");
+}
+
+#[test]
+fn the_lull_begins_when_the_transaction_of_a_killed_job_expires() {
+    let report = run("topic-of-a-killed-job", "");
+    assert!(report.starts_with("holds") && report.contains("were hidden"), "{report}");
+    assert_stuck("topic-of-a-killed-job", "--bug stable-offset-stuck", "progress");
+}
+
+#[test]
+fn a_submitted_job_can_be_overloaded() {
+    let report = run("slow-submitted-job", "");
+    assert!(report.starts_with("not judged") && report.contains("checkpoint.timeout"), "{report}");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn a_stuck_job_is_examined_before_its_input_ends() {
+    let report = run("days-of-input", "");
+    assert!(report.contains("too few processes") && report.contains("after 1 h"), "{report}");
+}
+
+#[test]
+fn rows_that_wait_for_a_dead_service_are_not_wrong() {
+    let report = run("stranded-rows", "");
+    assert!(report.starts_with("not judged: out of budget"), "{report}");
+}

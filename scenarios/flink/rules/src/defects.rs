@@ -4,6 +4,7 @@
 //! Each `kind` of defect is tested at each operator of a query, its `site`. The test looks at the
 //! plan first. If the `input` is known, it also asks whether the operator's rows can set it off.
 
+use std::cell::Cell;
 use std::fmt;
 use std::ops::Range;
 
@@ -94,16 +95,25 @@ pub struct FlinkDefect {
 
 /// Returns the known defects of Flink whose shape the job has.
 pub fn flink_defects(script: &Script) -> Vec<FlinkDefect> {
-    find_defects(script, None)
+    find_defects(script, &[None])
 }
 
-/// As [`flink_defects`]. With an `input`, only defects that it can set off are returned. These
-/// include the defects that any job can meet with unusual records.
-pub fn find_defects(script: &Script, input: Option<&dyn DefectInput>) -> Vec<FlinkDefect> {
-    let mut found = Vec::new();
-    for site in script.job.inserts.iter().flat_map(|insert| Site::all(script, insert, input)) {
-        let kinds = DefectKind::all().filter(|kind| kind.affects(script.job.version));
-        for kind in kinds.filter(|kind| (kind.is_at)(&site)) {
+/// Returns the defects that one of `inputs` can set off. For an unknown input, the shape decides.
+/// Known inputs also show the defects that any job can meet with unusual records.
+pub fn find_defects(script: &Script, inputs: &[Option<&dyn DefectInput>]) -> Vec<FlinkDefect> {
+    let (mut found, needs_input) = (Vec::new(), Cell::new(true));
+    let inserts = script.job.inserts.iter();
+    for mut site in inserts.flat_map(|insert| Site::all(script, insert, &needs_input)) {
+        for kind in DefectKind::all().filter(|kind| kind.affects(script.job.version)) {
+            // A test that has not asked for one input has the same result for all.
+            needs_input.set(true);
+            let is_found = inputs.iter().take_while(|_| needs_input.take()).any(|input| {
+                site.known = *input;
+                (kind.is_at)(&site)
+            });
+            if !is_found {
+                continue;
+            }
             let (sink, location) = (site.insert.sink.clone(), site.location().clone());
             let defect = FlinkDefect { kind, sink, location };
             if !found.contains(&defect) {

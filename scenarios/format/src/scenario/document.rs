@@ -4,7 +4,7 @@
 //! the tree, from which typed values are read. Overrides are located as if they were
 //! lines appended to the text, so one kind of location covers both.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,7 +18,9 @@ use stormglass_sim::settings::{
 };
 use stormglass_sim::units::Names;
 use stormglass_sql_formats::function_calls::{JsonCode, JsonFunctions};
-use stormglass_sql_plan::{FlinkVersion, UserFunction, parse_type, redact_secrets};
+use stormglass_sql_plan::{
+    FlinkVersion, UserFunction, may_have_secret, parse_type, redact_secrets,
+};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -311,7 +313,7 @@ impl SourceText {
         settings: &[impl Into<Override> + Clone],
         earlier: &SourceText,
     ) -> Result<SourceText, Diagnostic> {
-        let file = ParsedFile::read(text, source)?;
+        let file = ParsedFile::read(text, source, &earlier.0.file.text)?;
         file.with(settings.iter().cloned().map(Into::into).collect())?.document(earlier)
     }
 
@@ -361,7 +363,7 @@ impl SourceText {
         settings: &[Override],
         read: &FileReader<'_>,
     ) -> Result<SourceText, Diagnostic> {
-        let mut file = ParsedFile::read(text, source)?.with(settings.to_vec())?;
+        let mut file = ParsedFile::read(text, source, "")?.with(settings.to_vec())?;
         let tree = file.merged_tree(&[]).map_err(|mistake| file.diagnostic(mistake))?;
         if let (Some((_, name, None)), None) = (named_script(&tree), file.tree.get("scripts")) {
             let mut scripts = TreeNode::default();
@@ -571,7 +573,8 @@ impl SourceText {
 }
 
 impl ParsedFile {
-    fn read(text: &str, source: &str) -> Result<ParsedFile, Diagnostic> {
+    /// Parses a text, and hides its secrets. The lines of an `earlier` version have none left.
+    fn read(text: &str, source: &str, earlier: &str) -> Result<ParsedFile, Diagnostic> {
         if text.trim_start().starts_with('{') {
             let problem = Diagnostic::new(source, "this is JSON, not a scenario");
             return Err(problem.help("use `replay` for a case, `run --fault-plan` for a plan"));
@@ -579,7 +582,11 @@ impl ParsedFile {
         let mut file =
             ParsedFile { source: source.into(), text: text.into(), ..Default::default() };
         file.tree = parse(text, 0).map_err(|mistake| file.syntax_error(mistake))?;
-        if let Some(hidden) = hide_in_toml(text, &file.tree, &mut file.secrets) {
+        let known = BTreeSet::from_iter(earlier.split_inclusive('\n'));
+        let added = text.split_inclusive('\n').filter(|line| !known.contains(line));
+        if may_have_secret(&String::from_iter(added))
+            && let Some(hidden) = hide_in_toml(text, &file.tree, &mut file.secrets)
+        {
             file.text = hidden;
             file.tree = parse(&file.text, 0).map_err(|mistake| file.syntax_error(mistake))?;
         }

@@ -48,6 +48,8 @@ pub struct ScenarioScript {
     pub unplanned: Option<Diagnostic>,
     pub(super) is_hosted: bool,
     text: String,
+    /// Indices of the tables that are read.
+    sources: Vec<usize>,
     /// Names of the topics whose one record starts literal rows; `None` stands for `input`.
     internal_topics: Vec<Option<String>>,
     /// A script is never changed, so a panic cannot leave it inconsistent.
@@ -79,6 +81,7 @@ impl ScenarioScript {
             unplanned: None,
             is_hosted: false,
             text,
+            sources: (0..script.job.tables.len()).filter(|at| script.job.is_read(*at)).collect(),
             internal_topics: Vec::new(),
             script: AssertUnwindSafe(script),
             parsed_with: AssertUnwindSafe(options),
@@ -88,6 +91,10 @@ impl ScenarioScript {
         let names = internal.map(|(at, table)| (at > 0).then(|| table.name.clone())).collect();
         parsed.internal_topics = names;
         Ok(parsed)
+    }
+
+    fn sources(&self) -> Vec<&TableDescription> {
+        self.sources.iter().map(|at| &*self.script.job.tables[*at].description).collect()
     }
 
     pub(super) fn is_internal_topic(&self, name: Option<&str>) -> bool {
@@ -194,7 +201,7 @@ impl ScenarioScript {
     /// first topic is the scenario's `input`.
     pub fn topics(&self) -> Vec<&TableDescription> {
         let mut tables: Vec<&TableDescription> = Vec::new();
-        for table in self.script.sources() {
+        for table in self.sources() {
             if tables.iter().all(|other| other.storage != table.storage) {
                 tables.push(table);
             }
@@ -205,7 +212,7 @@ impl ScenarioScript {
 
     /// Returns the table after which the topic of the table `name` is named.
     pub fn topic_of(&self, name: &str) -> Option<&TableDescription> {
-        let sources = self.script.sources();
+        let sources = self.sources();
         let table = sources.iter().find(|table| table.name == name);
         let table = table.or_else(|| sources.iter().find(|table| table.declared_name == name))?;
         sources.iter().copied().find(|first| first.storage == table.storage)

@@ -95,7 +95,7 @@ impl Scenario {
 
     /// Validates every combination of alternatives. The generator of jobs validates its own.
     pub(super) fn check_draws(&self) -> Result<(), Diagnostic> {
-        if self.generate.is_some() {
+        if self.generate.is_some() || self.draws.is_empty() {
             return Ok(());
         }
         if let Some(at) = self.draws.iter().position(|draw| draw.one_of.is_empty()) {

@@ -400,7 +400,7 @@ fn check_against(scenario: &Scenario, topology: &Topology) -> Result<(), Invalid
     check_sink_guarantee(scenario, topology)?;
     aggregates::check(scenario, topology)?;
     check_queries(scenario, topology)?;
-    check_replica_timers(scenario, topology)?;
+    check_replica_clocks(scenario, topology)?;
     check_subscriptions(scenario, topology)?;
     check_manual_acks(scenario, topology)?;
     check_watermark_alignment(scenario, topology)?;
@@ -511,16 +511,29 @@ fn check_queries(scenario: &Scenario, topology: &Topology) -> Result<(), Invalid
     invalid("queries.component", message, suggest(component, keyed, "keyed components"))
 }
 
-/// Rejects processing-time timers under active replication. Replicas must behave identically, but
-/// their clocks differ.
-fn check_replica_timers(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let is_replicated = scenario.recovery == RecoveryMechanism::ActiveReplication;
-    let timed = topology.components().iter().find(|bolt| bolt.timing.has_processing_timers);
-    let Some(Component { name, .. }) = timed.filter(|_| is_replicated) else { return Ok(()) };
-    let message = format!(
-        "`{name}` has timers in processing time, which its copies would call at different moments"
-    );
-    invalid("recovery", message, "set recovery = \"changelog\"")
+/// Rejects processing-time timers and expiring state under active replication. Replicas must behave
+/// identically, because one changelog has the transactions of all, but their clocks differ.
+fn check_replica_clocks(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    if scenario.recovery != RecoveryMechanism::ActiveReplication {
+        return Ok(());
+    }
+    let refuse = |name: &str, cause: &str| {
+        let message = format!("`{name}` {cause}, but its copies have different clocks");
+        invalid("recovery", message, "set recovery = \"changelog\"")
+    };
+    for Component { name, timing, cells, .. } in topology.components() {
+        if timing.has_processing_timers {
+            return refuse(name, "has timers in processing time");
+        }
+        if cells.iter().any(|cell| cell.ttl.is_some()) {
+            return refuse(name, "has state with a time to live");
+        }
+    }
+    let Some(parsed) = scenario.origin.script() else { return Ok(()) };
+    match parsed.script().job.inserts.iter().find(|insert| insert.has_ttl()) {
+        Some(insert) => refuse(&format!("INSERT INTO {}", insert.sink), "has a time to live"),
+        None => Ok(()),
+    }
 }
 
 /// Rejects manual acks without acking, where a tuple counts as processed once it is executed.

@@ -90,6 +90,7 @@ pub(super) fn add(
                 topology,
                 random: &mut rng.stream("faults"),
                 spares_workers: *spare_workers,
+                round: None,
                 faults: Vec::new(),
             };
             generator.crash_a_service();

@@ -17,6 +17,7 @@ mod consensus;
 mod faults;
 mod hard_cases;
 pub(super) mod life;
+mod load;
 pub(super) mod operations;
 mod scales;
 
@@ -68,7 +69,12 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[("waits", scales::WAITS, |draft| {
         (is_calm(draft) || draft.turn.series == Series::DisturbedWaits) && scales::can_wait(draft)
     })],
-    &[("aimed operations", operations::AIMED, |draft| draft.is_tiny() && !is_calm(draft))],
+    &[("aimed operations", operations::AIMED, |draft| {
+        matches!(draft.turn.series, Series::Operations | Series::DisturbedWaits)
+    })],
+    &[("load", load::LOAD, |draft| draft.turn.series == Series::Recoveries)],
+    &[("deployments", life::HELD_UP, |draft| draft.turn.series == Series::Lives)],
+    &[("pauses", scales::PAUSES, |draft| draft.turn.series == Series::Pauses)],
     &[
         (SERVICE_CASE, hard_cases::SERVICE_CASES, can_have_hard_case),
         (ENGINE_CASE, hard_cases::ENGINE_CASES, |draft| {
@@ -168,6 +174,10 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
         faults::add(draft, |generator| generator.crash_a_service());
     }
     draw_keys(draft)?;
+    if draft.turn.series == Series::Recoveries && !draft.has(("load", "elections")) {
+        faults::add(draft, |generator| generator.interrupt_in_rounds());
+        return draft.validate(draft.overrides);
+    }
     if !draft.is_tiny() || draft.between(0, 3) == 0 {
         faults::add(draft, |generator| generator.interrupt_systems());
     }
@@ -570,6 +580,8 @@ const OTHER_JOBS: &[ClusterOption] = options! {
     "none", 11: [],
     "shared table", 4, "last-locks-kept" if connectors::can_share_table:
         [] => connectors::share_table,
+    "shared topic", 3, "stable-offset-stuck" if connectors::can_share_topic:
+        [] => connectors::share_topic,
     "submitted", 1, "other-workers-killed": [
         "submit += { scenario = 'word-count', at = '5%..40%', settings = [ \
          'recovery=<<checkpoints|micro-batches|changelog>>', 'input.words.count=90', \

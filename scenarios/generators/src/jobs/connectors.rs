@@ -68,7 +68,7 @@ pub(super) const MEDIUM: &[ClusterOption] = options! {
 };
 
 /// Whether a partition may stop without an end. Aligned watermarks then need idleness.
-fn tolerates_silence(draft: &Draft<'_>) -> bool {
+pub(super) fn tolerates_silence(draft: &Draft<'_>) -> bool {
     let spouts = draft.topology.iter().flat_map(|topology| topology.spouts());
     let mut sources = spouts.filter_map(|spout| spout.timing.source);
     sources.all(|source| source.strategy.drift.is_none() || source.strategy.idle.is_some())
@@ -354,11 +354,36 @@ pub(super) fn share_table(draft: &mut Draft<'_>) {
         _ => ".sinks.publish=idempotent".to_string(),
     };
     for sink in [".upserts=[\"publish\"]", &second] {
-        draft.set_all(&[&format!(
-            "submit += {{ scenario = 'word-count', at = '10%..20%', settings = ['topology{sink}', \
-             'services.{name}.kind={kind}', 'topology.services.publish={name}', \
-             'input={{ rate = \"20/s\", words = {{ count = 80, vocabulary = 9 }} }}', \
-             'checkpoint.interval=<<300ms|1s>>', 'cluster.heartbeat-interval=200ms'] }}"
-        )]);
+        submit_writer(draft, &name, kind, &format!("topology{sink}"));
     }
+}
+
+/// Returns the name and the size of a named Kafka service in which the job has no topic `publish`.
+/// The job can be killed, and would then rightly hide the records of others until its timeout.
+fn kafka_service(draft: &Draft<'_>) -> Option<(String, u16)> {
+    let mut services = draft.scenario.as_ref()?.cluster.named_services();
+    let (name, service) = services.find(|(_, service)| service.kind == "kafka")?;
+    let is_taken = draft.accepted().topology.services.get("publish") == Some(name);
+    (!is_taken).then(|| (name.clone(), service.nodes))
+}
+
+pub(super) fn can_share_topic(draft: &Draft<'_>) -> bool {
+    kafka_service(draft).is_some()
+}
+
+/// Submits two jobs that write one topic in a service of the job.
+pub(super) fn share_topic(draft: &mut Draft<'_>) {
+    let Some((name, nodes)) = kafka_service(draft) else { return };
+    for _ in 0..2 {
+        submit_writer(draft, &name, "kafka", &format!("services.{name}.nodes={nodes}"));
+    }
+}
+
+fn submit_writer(draft: &mut Draft<'_>, name: &str, kind: &str, setting: &str) {
+    draft.set_all(&[&format!(
+        "submit += {{ scenario = 'word-count', at = '10%..20%', settings = ['{setting}', \
+         'services.{name}.kind={kind}', 'topology.services.publish={name}', \
+         'input={{ rate = \"20/s\", words = {{ count = 80, vocabulary = 9 }} }}', \
+         'checkpoint.interval=<<300ms|1s>>', 'cluster.heartbeat-interval=200ms'] }}"
+    )]);
 }

@@ -290,6 +290,9 @@ impl Draft<'_> {
     /// Returns the allowed alternatives, and records them as offered.
     fn offer<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> Vec<Weighted<T>> {
         let mut all = all.to_vec();
+        for (name, weight, _) in &mut all {
+            *weight = self.turn.weight((dimension, *name), *weight);
+        }
         all.retain(|(name, weight, _)| *weight > 0 && (self.allowed)((dimension, name)));
         self.job.offered.extend(all.iter().map(|(name, ..)| (dimension, *name)));
         all

@@ -53,7 +53,8 @@ pub(super) fn draw_topic(draft: &mut Draft<'_>, key: &str, generator: Option<&st
     let generator = generator
         .or(is_sequence.then_some("grid-sequence"))
         .unwrap_or_else(|| draft.weighted("order", &ORDERS));
-    let partitions = draft.between(1, if is_sequence { 1 } else { 3 });
+    let partitions = draft.between(1, if is_sequence { 1 } else { 3 })
+        + u64::from(draft.turn.series.has_all_state() && !is_sequence);
     let records = draft.between(40, 120);
     let (records, seconds) =
         if draft.has(("run", "long and calm")) { (records * 2, 30) } else { (records, 6) };
@@ -64,6 +65,12 @@ pub(super) fn draw_topic(draft: &mut Draft<'_>, key: &str, generator: Option<&st
     if draft.turn.series == Series::Operations {
         let records = *draft.pick(&[3, 15, 40, 90]);
         set_size(draft, key, records, TINY_SECONDS);
+    } else if draft.turn.series == Series::Lives {
+        set_size(draft, key, records + 80, TINY_SECONDS);
+    } else if draft.turn.series == Series::Pauses {
+        set_size(draft, key, 45, 180);
+        let burst = "{ times = 40, every = '1s..3s', for = '500ms..2s' }";
+        draft.set(&format!("{key}.burst"), burst);
     } else if draft.is_tiny() {
         set_size(draft, key, 45, 3);
     }

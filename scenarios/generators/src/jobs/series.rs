@@ -6,6 +6,8 @@
 
 use super::choice::{Feature, hash};
 
+mod recoveries;
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Series {
     Large,
@@ -17,17 +19,26 @@ pub(super) enum Series {
     Waits,
     /// Long waits with operations and faults.
     DisturbedWaits,
+    /// Several deployments in a row, each ending while a checkpoint or commit is held up.
+    Lives,
+    /// Bursts of records, with pauses in which timers fire and partitions become idle.
+    Pauses,
+    /// Many faults in a row, without operations.
+    Recoveries,
 }
 
 /// Series, each with its number of seeds in one round.
 pub(super) type Round = [(Series, u64)];
 
 pub(super) const ALL: &Round = &[
-    (Series::Large, 11),
+    (Series::Large, 15),
     (Series::Operations, 9),
-    (Series::Plans, 2),
+    (Series::Plans, 3),
     (Series::Waits, 1),
     (Series::DisturbedWaits, 2),
+    (Series::Lives, 5),
+    (Series::Pauses, 3),
+    (Series::Recoveries, 12),
 ];
 pub(super) const LARGE: &Round = ALL.split_at(1).0;
 pub(super) const TINY: &Round = ALL.split_at(1).1;
@@ -52,6 +63,20 @@ impl Turn {
             place -= seeds;
         }
         unreachable!("the place is within the round")
+    }
+
+    pub(super) fn weight(self, feature: Feature, usual: u64) -> u64 {
+        match self.series {
+            Series::Recoveries => recoveries::weight(self.number, feature, usual),
+            Series::Lives if feature == ("sink", "transactional") => usual * 3,
+            // These can always rescale, and their oracle repeats each watermark.
+            Series::Lives | Series::Pauses
+                if matches!(feature, ("recovery", "aligned") | ("job", "topology")) =>
+            {
+                usual * 3
+            }
+            _ => usual,
+        }
     }
 
     /// Returns the seed of the job's choices.
@@ -100,7 +125,47 @@ const PREVENT_WAITS: &[Feature] = &[
     ("medium", "short retention"),
 ];
 
+/// The features of a job that is calm in most of its pauses.
+const WITH_PAUSES: &[Feature] = &[
+    ("run", "any faults"),
+    ("times", "any"),
+    ("pace", "rate"),
+    ("operators", "any"),
+    ("hard case of a service", "none"),
+    ("hard case of the engine", "none"),
+    ("other jobs", "none"),
+    ("coordinators", "one"),
+    ("chaos", "none"),
+];
+
+/// The features of a job whose faults come in rounds.
+const WITH_RECOVERIES: &[Feature] = &[
+    ("operation", "none"),
+    ("life", "one deployment"),
+    ("hard case of a service", "none"),
+    ("hard case of the engine", "none"),
+    ("other jobs", "none"),
+    ("checkpoints", "on"),
+    ("fault", "none"),
+    ("chaos", "none"),
+];
+
+/// The features with which a job would not last through many recoveries.
+const PREVENT_RECOVERIES: &[Feature] = &[
+    CALM,
+    ("execution", "batch"),
+    ("medium", "short retention"),
+    ("restart", "by failure rate"),
+    ("limits", "short transactions"),
+    ("limits", "defaults of another engine"),
+];
+
 impl Series {
+    /// Whether its topologies have many kinds of state at once, in parallel tasks.
+    pub(super) fn has_all_state(self) -> bool {
+        matches!(self, Series::Lives | Series::Pauses | Series::Recoveries)
+    }
+
     pub(super) fn allows(self, feature: Feature) -> bool {
         let (fixed, excluded): (&[Feature], &[Feature]) = match self {
             Series::Large => (&[], &[("waits", "hours"), ("waits", "days")]),
@@ -108,6 +173,11 @@ impl Series {
             Series::Plans => (EXACT, &[("execution", "batch")]),
             Series::Waits => (&[CALM], PREVENT_WAITS),
             Series::DisturbedWaits => (WITH_OPERATIONS, PREVENT_WAITS),
+            Series::Recoveries => (WITH_RECOVERIES, PREVENT_RECOVERIES),
+            Series::Lives => {
+                (WITH_OPERATIONS, &[("execution", "batch"), ("times", "one sequence")])
+            }
+            Series::Pauses => (WITH_PAUSES, &[("execution", "batch"), ("arrivals", "bursts")]),
         };
         let fits = |own: &Feature| own.0 != feature.0 || *own == feature;
         fixed.iter().all(fits) && !excluded.contains(&feature)
@@ -124,7 +194,7 @@ mod tests {
             for &(series, seeds) in ALL {
                 let turns = (first..first + 1_000).map(|seed| Turn::of_seed(seed, ALL));
                 let own = Vec::from_iter(turns.filter(|turn| turn.series == series));
-                assert_eq!(own.len() as u64, 40 * seeds);
+                assert_eq!(own.len() as u64, 20 * seeds);
                 assert!(own.windows(2).all(|pair| pair[1].number == pair[0].number + 1));
             }
         }

@@ -11,6 +11,7 @@ use stormglass_topologies::configurable::{
 
 use super::draft::{Draft, Weighted};
 use super::records;
+use super::series::Series;
 
 /// A `route` bolt emits to tasks 1 and 2, so its target needs both and the first of all names.
 pub(super) const DIRECT_TARGET: &str = "a-target";
@@ -28,6 +29,16 @@ const FAMILIES: &[Weighted<Family>] = &[
     ("any", 7, Family { wanted: 0, excluded: 0 }),
     ("order-free", 1, Family { wanted: ORDER_FREE, excluded: ORDERED }),
     ("untimed", 2, Family { wanted: 0, excluded: TIMED | ANY_TYPE }),
+];
+
+/// Operators by the kind of their state, and the percentage of jobs with all state that have one.
+const STATES: &[(u64, &[&str])] = &[
+    (100, &["collections", "sum", "ledger", "to-retract", "table-join"]),
+    (80, &["tumbling", "sliding", "session", "interval-join", "event-timer"]),
+    (60, &["buffer"]),
+    (50, &["enrich"]),
+    (50, &["processing-timer", "mixed-timers"]),
+    (20, &["remote-counter"]),
 ];
 
 /// With few groups, keys share them.
@@ -52,12 +63,16 @@ impl DrawnKeys {
 }
 
 impl Family {
-    fn draw_operator(self, draft: &mut Draft<'_>) -> &'static BoltKind {
+    /// Draws one of the operators with these `names`, or any if the family has none of them.
+    fn draw_operator(self, draft: &mut Draft<'_>, names: &[&str]) -> &'static BoltKind {
         let available = OPERATORS.iter().filter(|kind| {
             let is_taken = kind.has(DIRECT) && draft.has(("operator", kind.name));
             kind.weight > 0 && kind.has(self.wanted) && kind.is & self.excluded == 0 && !is_taken
         });
-        let available = Vec::from_iter(available.map(|kind| (kind.name, kind.weight, kind)));
+        let mut available = Vec::from_iter(available.map(|kind| (kind.name, kind.weight, kind)));
+        if available.iter().any(|(name, ..)| names.contains(name)) {
+            available.retain(|(name, ..)| names.contains(name));
+        }
         draft.weighted("operator", &available)
     }
 
@@ -73,6 +88,11 @@ impl Family {
         }
         drawn
     }
+}
+
+/// Draws the number of tasks of a component. Jobs with all state have one more.
+fn draw_tasks(draft: &mut Draft<'_>, most: u64) -> u64 {
+    draft.between(1, most) + u64::from(draft.turn.series.has_all_state())
 }
 
 fn grouped(by: &str) -> String {
@@ -116,10 +136,18 @@ impl GraphDraft {
         for (number, topic) in (1..).zip(records::draw(draft)) {
             let name = format!("s{number}");
             let keys = match has_time {
+                true if draft.turn.series.has_all_state() => {
+                    let by = match draft.turn.series {
+                        Series::Pauses => "by = '<<idle|idle|long-idle|aligned-idle>>'",
+                        _ => "by = '<<numbered|numbered|bounded|idle|aligned>>'",
+                    };
+                    [vec![draft.expand(by)], family.draw_options(draft, &SPOUT_OPTIONS[1..]).keys]
+                        .concat()
+                }
                 true => family.draw_options(draft, SPOUT_OPTIONS).keys,
                 false => vec![grouped("untimed")],
             };
-            self.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], &keys);
+            self.add(&name, "spout", draw_tasks(draft, 2), &[topic.to_string()], &keys);
             self.add_stream(name, false);
             self.spouts += 1;
         }
@@ -183,8 +211,14 @@ impl GraphDraft {
     }
 
     /// Adds an operator that reads existing streams.
-    fn add_operator(&mut self, draft: &mut Draft<'_>, name: &str, family: Family) -> DrawnKeys {
-        let kind = family.draw_operator(draft);
+    fn add_operator(
+        &mut self,
+        draft: &mut Draft<'_>,
+        name: &str,
+        family: Family,
+        kinds: &[&str],
+    ) -> DrawnKeys {
+        let kind = family.draw_operator(draft, kinds);
         let mut drawn = family.draw_options(draft, kind.options);
         drawn.is |= kind.is;
         let mut from = self.inputs(draft, name, kind, &drawn);
@@ -241,19 +275,26 @@ impl GraphDraft {
             .map(|(name, weight)| (name, weight, name));
         for (number, from) in (1..).zip(unread.chunks(streams_per_sink)) {
             let by = grouped(draft.weighted("grouping of a sink", &groupings));
-            self.add(&format!("publish-{number}"), "sink", draft.between(1, 2), from, &[by]);
+            self.add(&format!("publish-{number}"), "sink", draw_tasks(draft, 2), from, &[by]);
         }
     }
 }
 
-/// Draws a topology with three to ten operators, or up to three if it is tiny.
+/// Draws a topology with three to ten operators, or up to three if it is tiny, or [`STATES`].
 pub(super) fn draw(draft: &mut Draft<'_>) {
     let mut graph = GraphDraft::default();
     let family = draft.weighted("operators", FAMILIES);
     graph.add_spouts(draft, family);
     let count = if draft.is_tiny() { draft.between(1, 3) } else { draft.between(3, 10) };
-    let names = (1..=count).map(|number| format!("b{number}"));
-    let operators = Vec::from_iter(names.map(|name| graph.add_operator(draft, &name, family)));
+    let mut kinds: Vec<&[&str]> = vec![&[]; count as usize];
+    if draft.turn.series.has_all_state() {
+        let states = STATES.iter().filter(|(percent, _)| draft.between(1, 100) <= *percent);
+        kinds = states.map(|(_, names)| *names).collect();
+    }
+    let mut operators = Vec::new();
+    for (number, kinds) in (1..).zip(kinds) {
+        operators.push(graph.add_operator(draft, &format!("b{number}"), family, kinds));
+    }
     graph.add_sinks(draft);
     draft.repeats_keys = operators.iter().all(|operator| operator.has(PURE));
     draft.set("topology.name", "'generated'");

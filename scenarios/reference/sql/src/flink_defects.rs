@@ -23,7 +23,19 @@ struct SteppedInput<'a> {
 
 /// Returns the defects of Flink that the records of `steps` can set off.
 pub fn defects_on(script: &Script, steps: &[InputStep]) -> Vec<FlinkDefect> {
-    find_defects(script, Some(&SteppedInput { job: &script.job, steps }))
+    find_defects(script, &[Some(&SteppedInput { job: &script.job, steps })])
+}
+
+/// As [`defects_on`], for several orders. Unless they are complete, a defect's shape is enough.
+pub fn defects_on_any(
+    script: &Script,
+    orders: &[Vec<InputStep>],
+    are_complete: bool,
+) -> Vec<FlinkDefect> {
+    let known = Vec::from_iter(orders.iter().map(|steps| SteppedInput { job: &script.job, steps }));
+    let mut inputs = if are_complete { Vec::new() } else { vec![None] };
+    inputs.extend(known.iter().map(|input| Some(input as &dyn DefectInput)));
+    find_defects(script, &inputs)
 }
 
 fn watermark_of(table: &Table, placed: &StepRecord) -> Option<i64> {

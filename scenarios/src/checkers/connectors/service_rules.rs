@@ -22,8 +22,8 @@ use crate::checkers::succession::Succession;
 pub(crate) struct ServiceRules {
     topology: Arc<Topology>,
     addresses: ServiceAddresses,
-    /// The first job's checker gets the reports about all jobs.
-    shared: SharedTableChecker,
+    /// The job that has the world gets the reports about all jobs.
+    pub(crate) shared: SharedTableChecker,
     checkers: Vec<(ServiceId, Name, Box<dyn ServiceChecker>)>,
 }
 

@@ -18,6 +18,7 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_format::scenario::{Guarantee, Role, Scenario};
+use stormglass_inputs::records;
 use stormglass_multilang::ChildFailure;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::order_free::{error_of_bolt, fails_alone, fails_on_input};
@@ -329,7 +330,8 @@ impl PoisonInputChecker {
     /// Returns the reason why a job still fails at `now`, if a legal replay explains that.
     pub(crate) fn replay_proof(&self, now: Instant) -> Option<Unjudged> {
         let TaskError { at, root, component, error } = self.last_failure.as_ref()?;
-        let is_recent = now < *at + self.scenario.drain_timeout().scale(1, 2);
+        let lull = self.scenario.drain_timeout(records::duration(&self.log));
+        let is_recent = now < *at + lull.scale(1, 2);
         let failure = CodeFailure::new(*component, error.into());
         (is_recent
             && self.scenario.may_repeat_updates()

@@ -259,6 +259,7 @@ impl AckingChecker {
             }
             AckingEvent::Stepped { .. }
             | AckingEvent::Committed { .. }
+            | AckingEvent::StateHeld { .. }
             | AckingEvent::Began { .. } => {}
             AckingEvent::Versioned { task, generation, version, how, print } => {
                 if generation == self.generation {

@@ -1,6 +1,7 @@
 //! Verifies, if tasks recover from changelogs:
 //!
 //! * All incarnations of a task consume its inputs in the same order (`legal-order`).
+//! * A bolt begins with a state that it had at the end of that transaction (`restore-latest`).
 //! * No tuple updates the same keyed state twice or is published twice (`no-duplicate`).
 //! * Every record finally reaches every keyed component and sink, unless its tree ended earlier
 //!   (`no-loss`).
@@ -74,6 +75,8 @@ struct Inbox {
     /// By position after an uncommitted tuple, and process: the recorded answers of a bolt that
     /// makes look-ups.
     answers: BTreeMap<(u64, NodeId), VecDeque<u64>>,
+    /// By number of transactions: the fingerprints of the states that incarnations have logged.
+    states: BTreeMap<u64, Vec<u64>>,
     /// The newest incarnation. Older ones are fenced, and commit nothing.
     newest: Option<(Generation, NodeId)>,
 }
@@ -102,6 +105,7 @@ impl ChangelogChecker {
         Invariant::NoLoss,
         Invariant::NoDuplicate,
         Invariant::LegalOrder,
+        Invariant::RestoreLatest,
         Invariant::OutputEqualsOracle,
     ];
 
@@ -168,6 +172,7 @@ impl ChangelogChecker {
             return;
         }
         inbox.transactions = number + 1;
+        inbox.states.retain(|transactions, _| *transactions > number);
         // An incarnation that lags behind another commits nothing new.
         let new = tuples.saturating_sub(inbox.committed).min(inbox.consumed.len() as u64) as usize;
         let first = inbox.committed + 1;
@@ -333,6 +338,22 @@ impl RecoveryChecker for ChangelogChecker {
                 let inbox = &mut self.inboxes[usize::from(task.0)];
                 let position = inbox.positions.get(&event.node).copied().unwrap_or(0);
                 inbox.answers.entry((position, event.node)).or_default().push_back(word);
+            }
+            Observation::Acking(AckingEvent::StateHeld {
+                task,
+                transactions,
+                is_restored,
+                print,
+            }) => {
+                let inbox = &mut self.inboxes[usize::from(task.0)];
+                if !is_restored && transactions > inbox.transactions {
+                    inbox.states.entry(transactions).or_default().push(print);
+                } else if is_restored
+                    && inbox.states.get(&transactions).is_some_and(|all| !all.contains(&print))
+                {
+                    let finding = Finding::LoggedStateAltered { task, transactions };
+                    event.report(self.dataflow.subject(task), finding, []);
+                }
             }
             Observation::Acking(AckingEvent::Began { task, tuples, .. }) => {
                 self.inboxes[usize::from(task.0)].positions.insert(event.node, tuples);

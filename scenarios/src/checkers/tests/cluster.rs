@@ -83,6 +83,8 @@ impl History {
                 uploads: Vec::new(),
                 ackers: Vec::new(),
                 runnable: Vec::new(),
+                due_timers: Vec::new(),
+                idleness: Vec::new(),
                 tables: Vec::new(),
                 non_member: None,
                 memberships: Vec::new(),
@@ -370,6 +372,13 @@ fn a_source_gets_time_to_reconnect_after_any_fault() {
     history.disturbed.insert(STORE, Instant::ZERO + Span::secs(60));
     assert_eq!(history.inspect_for(65, idle).violated(), []);
     assert_eq!(history.inspect_for(30, idle).violated(), [Invariant::NoStall]);
+}
+
+#[test]
+fn a_due_timer_fires() {
+    let due = |look: &mut ClusterSnapshot<'_>| look.due_timers = vec![(WORKER, TaskId(2), 5)];
+    assert_eq!(start().inspect_for(1, due).wait(1).inspect_for(1, due).violated(), []);
+    assert_eq!(start().inspect_for(3, due).violated(), [Invariant::NoStall]);
 }
 
 #[test]

@@ -38,8 +38,10 @@ pub(crate) struct RunEnd<'a> {
     pub(crate) restarts: u64,
     /// Number of records that were read again.
     pub(crate) replayed: u64,
-    /// Whether the job was aborted while rows of its final watermark could be under way.
+    /// Whether the job was aborted while rows that no ack or offset covers could be under way.
     pub(crate) is_end_cut_off: bool,
+    /// Whether tasks hold rows that lasting faults keep from their sinks.
+    pub(crate) are_rows_stranded: bool,
     pub(crate) clock: Option<ClockRange>,
     /// Upper bound of the time by which any clock has advanced.
     pub(crate) elapsed: Span,
@@ -115,7 +117,7 @@ impl FinishedRun<'_> {
         let has_read_all = self.recovery.has_finished()
             || self.recovery.is_cut_at_stop() && knows_timers
             || self.recovery.has_stopped_after_completing(sink);
-        if !has_read_all {
+        if !has_read_all || self.end.are_rows_stranded {
             Err(Skipped::Unfinished)
         } else if self.recovery.is_upgraded(sink)
             || self.recovery.has_mixed_results() && self.oracle_table(sink).is_none()

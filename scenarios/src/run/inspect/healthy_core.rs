@@ -74,7 +74,7 @@ fn core_workers(cluster: &SimulatedCluster, faults: &[&Fault]) -> Result<Vec<Nod
 }
 
 /// Returns a proof if lasting faults have left no healthy core.
-pub(super) fn loss_proof(cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<LossProof> {
+pub(crate) fn loss_proof(cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<LossProof> {
     if !faults.has_permanent() {
         return None;
     }

@@ -11,13 +11,12 @@ use stormglass_api::log::PartitionEnd;
 use stormglass_cluster::cluster::LOAD_WINDOW;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::quiet::{IdleTimer, QuietSkip, TimerRole};
-use stormglass_engine::node::Node;
 use stormglass_format::plan::{PlannedFault, Trigger};
 use stormglass_format::scenario::{
-    EventKind, Medium, Phase, ProtocolKind, RecoveryMechanism, Scenario, TriggerEvent,
+    EventKind, Phase, ProtocolKind, RecoveryMechanism, Scenario, TriggerEvent,
 };
 use stormglass_sim::node::MachineId;
-use stormglass_sim::sorted::{SortedMap, ascending};
+use stormglass_sim::sorted::ascending;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::world::timers::PendingTimer;
 use stormglass_sql_plan::TableConnector;
@@ -431,26 +430,6 @@ fn file_timeouts(scenario: &Scenario) -> Vec<FileTimeout> {
     ascending(timeouts)
 }
 
-/// Returns one machine for each reading of the clocks by which records arrive: those of services,
-/// and those of workers if these read or generate records themselves.
-fn input_clocks(cluster: &SimulatedCluster) -> SortedMap<(Instant, i32), MachineId> {
-    let SimulatedCluster { world, layout, setup, .. } = cluster;
-    let mut media = setup.scenario.topic_places().map(|place| place.medium);
-    let is_brokerless = media.any(|medium| !matches!(medium, None | Some(Medium::Topic)));
-    let hosts = world.processes().filter(|(node, process)| match process {
-        Node::Service(_) => layout.contains(*node),
-        Node::Worker(_) => is_brokerless,
-        _ => false,
-    });
-    let reading = |machine| {
-        Some((
-            (world.clock(machine).elapsed(world.now()), world.machine(machine)?.clock_ppm),
-            machine,
-        ))
-    };
-    hosts.filter_map(|(node, _)| reading(node.machine)).collect()
-}
-
 /// Returns the first true time at which any clock reaches the arrival of a record.
 fn next_arrival(cluster: &SimulatedCluster) -> Instant {
     let (world, setup) = (&cluster.world, &cluster.setup);
@@ -462,7 +441,7 @@ fn next_arrival(cluster: &SimulatedCluster) -> Instant {
         .zip(&world.watcher().metrics.arrived)
         .filter(|(log, _)| setup.upstream.is_none() || log.end() == PartitionEnd::Known);
     let mut first = Instant::FAR;
-    for (&(elapsed, _), machine) in input_clocks(cluster).iter() {
+    for (&(elapsed, _), machine) in cluster.input_clocks().iter() {
         for (log, known) in logs.clone() {
             let end = log.end_within(*known, log.len(), elapsed);
             let Some(arrival) = log.arrival(end) else { continue };
@@ -512,7 +491,8 @@ fn may_fire_at(
         .chain()
         .map(|stage| u64::from(stage.nth) + u64::from(stage.checkpoint.unwrap_or(0)));
     let patience = round * (2 * counts.sum::<u64>());
-    let starts =
-        routine.map(|stage| active_at.max(Instant::ZERO + stage.since.unwrap_or_default()));
+    // A stage counts no event before the stages that it follows.
+    let starts = routine.map(|stage| stage.chain().filter_map(|earlier| earlier.since).max());
+    let starts = starts.map(|since| active_at.max(Instant::ZERO + since.unwrap_or_default()));
     starts.filter(|start| now < *start + patience).min()
 }

@@ -4,8 +4,8 @@
 //! As in Flink's application mode, each has its own coordinators and stores, and its own workers on
 //! the worker machines that all topologies share. (Storm has one coordinator for all topologies,
 //! but also never runs two topologies in one worker.) Equal services are shared, too: each of their
-//! machines is one server, with a part for each topology. The parts have the same threads, locks
-//! and visible rows, but their own ports and logs.
+//! machines is one server, with a part for each topology. The parts have the same threads, locks,
+//! visible rows and last stable offsets, but their own ports and logs.
 //!
 //! A fault of a process or of its machine strikes all parts. `trim`, `rewind`, the faults of
 //! Debezium and those of single messages strike only the part of the job that has the fault. So
@@ -22,7 +22,6 @@ use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::FindingTopology;
 
-use crate::observer::SubmittedObserver;
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{Findings, RunOutcome, SubmittedFacts};
 use crate::run::boot;
@@ -49,8 +48,7 @@ impl SubmittedRuns {
     pub(crate) fn add(&mut self, first: &mut SimulatedCluster, at: Instant, run: TopologyRun) {
         let SimulatedCluster { setup, layout, world, .. } = &run.cluster;
         boot::add_machines(layout, &setup.scenario, setup.plan.seed, &mut first.world);
-        let (layout, observer) = (layout.clone(), world.watcher().clone());
-        first.world.watcher_mut().submitted.push(SubmittedObserver { layout, observer });
+        first.world.watcher_mut().submitted.push(world.watcher().clone());
         self.0.push(SubmittedRun {
             at,
             has_begun: false,
@@ -103,14 +101,14 @@ impl SubmittedRuns {
         }
         let observer = first.cluster.world.watcher_mut();
         for (at, fault) in &of_first {
-            observer.submitted.iter_mut().for_each(|other| other.observer.on_fault(*at, fault));
+            observer.submitted.iter_mut().for_each(|other| other.on_fault(*at, fault));
         }
         for (owner, job) in self.0.iter_mut().enumerate() {
             for (at, fault) in std::mem::take(&mut job.run.cluster.unshared_faults) {
                 observer.on_fault(at, &fault);
                 for (index, other) in observer.submitted.iter_mut().enumerate() {
                     if index != owner {
-                        other.observer.on_fault(at, &fault);
+                        other.on_fault(at, &fault);
                     }
                 }
             }
@@ -121,8 +119,7 @@ impl SubmittedRuns {
     /// Tells each job which faults of the others are active, and when the last one heals.
     fn share_fault_states(&mut self, first: &mut TopologyRun) {
         let observer = first.cluster.world.watcher();
-        let observers =
-            [observer].into_iter().chain(observer.submitted.iter().map(|other| &other.observer));
+        let observers = [observer].into_iter().chain(&observer.submitted);
         let runs = || [&*first].into_iter().chain(self.0.iter().map(|other| &other.run));
         let own: Vec<Vec<FaultState>> = runs()
             .zip(observers)
@@ -134,7 +131,7 @@ impl SubmittedRuns {
         first.faults.follow(others_than(0), &first.cluster.setup.plan, &mut observer.checkers);
         first.faults.healed_at = healed_at;
         for (index, SubmittedRun { run, .. }) in self.0.iter_mut().enumerate() {
-            let checkers = &mut observer.submitted[index].observer.checkers;
+            let checkers = &mut observer.submitted[index].checkers;
             run.faults.follow(others_than(index + 1), &run.cluster.setup.plan, checkers);
             run.faults.healed_at = healed_at;
         }
@@ -193,9 +190,7 @@ impl SubmittedRuns {
 
     /// Merges the violations so far into the outcome of a run that ends without final checks.
     pub(crate) fn merge_violations(&self, first: &SimulatedCluster, outcome: &mut RunOutcome) {
-        for (other, SubmittedObserver { observer, .. }) in
-            self.0.iter().zip(&first.world.watcher().submitted)
-        {
+        for (other, observer) in self.0.iter().zip(&first.world.watcher().submitted) {
             let violations = observer.checkers.violations().to_vec();
             outcome
                 .findings
@@ -239,13 +234,11 @@ impl SubmittedRun {
         act: impl FnOnce(&mut TopologyRun) -> T,
     ) -> T {
         let (world, run) = (&mut first.world, &mut self.run);
-        let observer = &mut world.watcher_mut().submitted[index].observer;
-        std::mem::swap(observer, run.cluster.world.watcher_mut());
-        world.swap(&mut run.cluster.world);
+        world.watcher_mut().swap_with_submitted(index);
+        std::mem::swap(world, &mut run.cluster.world);
         let result = catch_unwind(AssertUnwindSafe(|| act(run)));
-        world.swap(&mut run.cluster.world);
-        let observer = &mut world.watcher_mut().submitted[index].observer;
-        std::mem::swap(observer, run.cluster.world.watcher_mut());
+        std::mem::swap(world, &mut run.cluster.world);
+        world.watcher_mut().swap_with_submitted(index);
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 

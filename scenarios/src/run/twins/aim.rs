@@ -11,7 +11,7 @@ use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::run::{Run, Setup};
+use crate::run::{Run, Setup, baseline};
 
 const MIN_GAP: Span = Span::millis(100);
 const MAX_DELAY: Span = Span::millis(1);
@@ -71,6 +71,7 @@ impl Setup {
         });
         let rehearsal = catch_unwind(AssertUnwindSafe(|| {
             let mut run = Run::start(self);
+            baseline::keep_only_timing(&mut run.first);
             while run.now() < end && run.advance(run.next_sample + Span::nanos(1)) {
                 if let Some(resolved) = &run.first.faults.states[marker].resolved {
                     return Some(resolved.at);

@@ -74,7 +74,10 @@ impl TopologyRun {
     /// Returns a copy that gets no further fault, which could heal a defect.
     fn stuck_copy(&self) -> Run {
         let mut copy = self.clone();
-        copy.cluster.world.watcher_mut().cancel_triggers();
+        let observer = copy.cluster.world.watcher_mut();
+        observer.cancel_triggers();
+        // Their checkers get no driver, and may have finished.
+        observer.submitted.iter_mut().for_each(|other| other.is_judging = false);
         copy.progress.advanced_at = copy.cluster.world.now();
         copy.sealer = Default::default();
         (copy.is_trial, copy.is_copy) = (true, true);
@@ -111,6 +114,7 @@ impl TopologyRun {
         let mut events_at_progress = run.world().events();
         while !self.is_finished_by(&run.first) {
             let now = run.now();
+            events_at_progress = events_at_progress.max(run.first.progress.events_at_step);
             let is_futile = run.world().events() > events_at_progress + allowance;
             if run.has_ended || now >= until || is_futile {
                 return None;

@@ -174,6 +174,16 @@ const CONSUMER_GROUP: &[&str] = &[
 ];
 /// Some events are behind the watermark, and some also behind the allowed lateness.
 const LATE_EVENTS: &[&str] = &["input.generator.name=late"];
+/// Two jobs write one topic in transactions.
+const SHARED_TOPIC: &[&str] = &[
+    "topology.services.publish=out",
+    "services.out.kind=kafka",
+    "input={ rate='50/s', words={ count=400, vocabulary=9 } }",
+    "checkpoint.interval=300ms",
+    "fault=[{ at='20%..70%', crash.who='worker' }]",
+    "submit=[{ scenario='word-count', at='0s', settings=['services.out.kind=kafka', \
+     'topology.services.publish=out', 'input.rate=20/s', 'input.words.count=40'] }]",
+];
 /// Several micro-batches are in flight, and one of them times out.
 const PIPELINED: &[&str] = &[
     "checkpoint={ interval = '20ms', timeout = '1s', max-concurrent = 4 }",
@@ -423,6 +433,8 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(table_format::bugs::DELETES_NOT_MERGED in "shared-cluster" with KEYED_TABLE,
         breaks OutputEqualsOracle),
     bug!(services::bugs::LAST_LOCKS_KEPT in "word-count" with SHARED_ROWS, breaks Progress),
+    bug!(kafka::bugs::STABLE_OFFSET_STUCK in "word-count" with SHARED_TOPIC,
+        breaks NoLoss | Progress),
     bug!(services::bugs::LOCKS_IGNORED in "shared-cluster" with FOREIGN_ROWS, breaks ServiceRules),
     bug!(postgres::bugs::OWN_ROWS_CACHED in "shared-cluster" with FOREIGN_ROWS,
         breaks ServiceRules),
@@ -456,7 +468,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(task::bugs::BATCH_END_FORGOTTEN in "batches" breaks NoLoss),
     bug!(task::bugs::ONE_STATE_PER_EXECUTOR in "topics"
         with &["rescaled-from.count=2", "topology.executors.count=1", "input.words.count=2000"],
-        breaks OutputEqualsOracle),
+        breaks RestoreLatest | OutputEqualsOracle),
     bug!(coordinator::bugs::RESCALE_AWAITS_CHECKPOINT in "topics" with &[
             "rescaled-from.count=1",
             "fault=[]",

@@ -23,6 +23,8 @@ pub(super) enum Events {
     Plain,
     /// Also counts the records of each partition in its state.
     Counted,
+    /// Also emits the last digit of that count as the value, so that a wrong state shows.
+    Numbered,
     /// Refuses the topology for this reason.
     Refused(String),
 }
@@ -32,14 +34,17 @@ impl Spout for Events {
         declarer.stream(&FIELDS);
         match self {
             Events::Plain => declarer,
-            Events::Counted => declarer.partition_state(),
+            Events::Counted | Events::Numbered => declarer.partition_state(),
             Events::Refused(mistake) => declarer.refuse(mistake),
         };
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let event = records::parse(&record.text).ok_or(ComponentError("no event".into()))?;
-        if let Events::Counted = self {
+        let mut event = records::parse(&record.text).ok_or(ComponentError("no event".into()))?;
+        if let Events::Counted | Events::Numbered = self {
             *out.state() = Value::Int(out.state().as_int().unwrap_or(0) + 1);
+        }
+        if let Events::Numbered = self {
+            event[1] = Value::Int(out.state().as_int().unwrap_or(0) % 10);
         }
         out.emit(&event);
         Ok(())

@@ -152,6 +152,17 @@ findings! {
     TaskIdle { task: TaskId, waited: Span }:
         "has input for {task}, room for its output and nothing else to do, but {task} has executed \
         nothing for {waited}",
+    /// A due processing-time timer has not fired.
+    TimerOverdue { task: TaskId, waited: Span }:
+        "has not fired a timer of {task} that has been due for {waited}",
+    /// A partition outlasts its idle timeout.
+    IdleTooLate { task: TaskId, waited: Span }:
+        "lets a partition of {task} hold the watermark back after {waited} without a record",
+
+    [LegalOrder]
+    /// A partition is idle before its timeout.
+    IdleTooEarly { task: TaskId, waited: Span }:
+        "takes a partition of {task} for idle, though it had a record within {waited}",
 
     [OnlyMembers]
     /// A worker has tasks though its supervisor has left the cluster.

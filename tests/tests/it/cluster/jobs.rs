@@ -112,3 +112,44 @@ fn a_deadlock_of_two_jobs_is_named_and_ends_with_a_restart() {
     settings.push("checkpoint.tolerated-failures=0");
     assert_holds(&setup(&scenario("word-count", &settings), 1).run());
 }
+
+/// Runs a job with frequent checkpoints that writes to `out`, and one with rare ones that writes to
+/// `service` and has these operations.
+fn two_producers(service: &str, nodes: u16, operations: &str, faults: &str) -> RunOutcome {
+    let job = |service: &str, interval: &str| {
+        vec![
+            format!("services.{service}={{ kind = 'kafka', nodes = {nodes} }}"),
+            format!("topology.services.publish={service}"),
+            format!("checkpoint.interval={interval}"),
+            "input={ rate = '20/s', words.count = 160 }".into(),
+            "sink={ transaction-timeout = '20s', rewrite-after = '2KiB' }".into(),
+        ]
+    };
+    let other = format!("settings = {:?}, operation = [{operations}]", job(service, "3s"));
+    let mut settings = job("out", "300ms");
+    settings.push(format!("submit=[{{ scenario = 'word-count', at = '0s', {other} }}]"));
+    settings.push(format!("fault=[{faults}]"));
+    let settings = Vec::from_iter(settings.iter().map(String::as_str));
+    let outcome = setup(&scenario("word-count", &settings), 1).run();
+    assert_holds(&outcome);
+    assert_eq!(outcome.published["publish"], 160);
+    assert_eq!(format!("{:?}", outcome.warnings).contains("HeldBack"), service == "out");
+    outcome
+}
+
+#[test]
+fn an_open_transaction_hides_the_commits_of_another_job() {
+    for nodes in [1, 3] {
+        let latency = |service| two_producers(service, nodes, "", "").flow.latency.p50;
+        assert!(latency("out") > latency("other") + Span::millis(500));
+    }
+}
+
+#[test]
+fn a_killed_job_blocks_its_topic_until_the_timeout_although_a_broker_crashes() {
+    let crash = "{ at = '6s', crash = { who = 'out-1', down = '1s' } }";
+    for nodes in [1, 3] {
+        let outcome = two_producers("out", nodes, "{ at = '2500ms', kill = {} }", crash);
+        assert!(outcome.flow.latency.p50 > Span::secs(12));
+    }
+}

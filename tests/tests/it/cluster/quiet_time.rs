@@ -189,8 +189,8 @@ fn stretched(job: &GeneratedJob) -> String {
     Vec::from_iter(job.text().replace(", for = '6s' }\n", " }\n").lines().map(stretch)).join("\n")
 }
 
-/// Asserts for each sink what all full runs agree on: its table, else its distinct rows, else the
-/// rows that they share.
+/// Asserts for each sink what all full runs agree on: its table, else its distinct rows. Else a run
+/// can lack rows that all others have, but the fast one lacks no more of them than a full one does.
 fn assert_only_random_rows_differ(fast: &RunOutcome, full: &[RunOutcome]) {
     for (index, sink) in fast.rows.iter().enumerate() {
         let tables = Vec::from_iter(full.iter().map(|run| run.rows[index].counts()));
@@ -200,9 +200,15 @@ fn assert_only_random_rows_differ(fast: &RunOutcome, full: &[RunOutcome]) {
         } else if tables.iter().all(|table| table.keys().eq(first.keys())) {
             found.keys().eq(first.keys())
         } else {
-            first.keys().all(|row| {
-                found.contains_key(row) || tables.iter().any(|table| !table.contains_key(row))
-            })
+            let all = Vec::from_iter(tables.iter().chain([&found]));
+            let lacks_alone = |run: usize| {
+                let rows = all[(run + 1) % all.len()].keys();
+                let missing = rows.filter(|row| !all[run].contains_key(*row));
+                let lacking =
+                    missing.map(|row| all.iter().filter(|it| !it.contains_key(row)).count());
+                lacking.filter(|runs| *runs == 1).count()
+            };
+            (0..tables.len()).any(|run| lacks_alone(tables.len()) <= lacks_alone(run))
         };
         assert!(is_right, "seed {}, {}: {found:?} instead of {first:?}", fast.seed, sink.sink);
     }

@@ -24,6 +24,7 @@ const REPLICATED: [&str; 2] = ["cluster.stores=3", "store.replication=2"];
 const BAD_LINK: &str =
     "cut = { from = 'worker-1', to = 'worker-2', symmetric = false, for = 'forever' }";
 const NO_STORE: &str = "cut = { from = 'worker-1', to = 'store', for = 'forever' }";
+const EAST: &str = "services.east={ kind = 'kafka', nodes = 3 }";
 const CRASH: &str = "{ at = '9s', crash.who = 'worker-of:count' }";
 
 fn job(settings: &[&str]) -> Arc<Scenario> {
@@ -155,12 +156,11 @@ fn a_real_engine_is_not_said_to_keep_a_worker_if_none_is_faulty() {
 #[test]
 #[ignore = "slow: a few seconds"]
 fn clients_leave_a_broker_that_hangs_or_lacks_its_leader() {
-    let east = "services.east={ kind = 'kafka', nodes = 3 }";
     for (broker, other) in [(1, 2), (2, 3), (3, 1)] {
         let pause = |role| format!("pause = {{ who = '{role}-{broker}', for = 'forever' }}");
         assert_holds(&run(&pause("broker"), &["cluster.brokers=3"]));
         for recovery in ["recovery=checkpoints", "recovery=changelog"] {
-            assert_holds(&run(&pause("east"), &[east, "topology.services.publish=east", recovery]));
+            assert_holds(&run(&pause("east"), &[EAST, "topology.services.publish=east", recovery]));
         }
         let cut =
             format!("cut = {{ from = 'broker-{broker}', to = 'broker-{other}', for = 'forever' }}");
@@ -169,11 +169,60 @@ fn clients_leave_a_broker_that_hangs_or_lacks_its_leader() {
 }
 
 #[test]
+fn restarted_sources_do_not_begin_at_a_dead_broker() {
+    let dead = "{ at = '8s', crash-machine = { who = 'east-2', down = 'forever' } }";
+    let faults = format!("fault=[{dead}, {CRASH}]");
+    let batches = [
+        "recovery=micro-batches",
+        "micro-batches.spout=transactional",
+        "checkpoint.tolerated-failures=0",
+    ];
+    for recovery in [&batches[..], &["recovery=stateful-bolts", "guarantee=at-least-once"]] {
+        let settings = [recovery, &[EAST, "input.service=east", faults.as_str()]].concat();
+        assert_holds(&setup(&job(&settings), 0).run());
+    }
+}
+
+#[test]
+fn tasks_leave_a_deposed_leader_that_is_cut_off_from_the_controller() {
+    let faults = "fault=[{ at = '8s', cut = { from = 'east-1', to = 'leader', for = 'forever' } }, \
+                  { at = '8s', cut = { from = 'east-1', to = 'east-2', for = 'forever' } }]";
+    let scenario = job(&[EAST, "topology.services.publish=east", "recovery=changelog", faults]);
+    assert_holds(&setup(&scenario, 0).run());
+}
+
+#[test]
+fn a_source_leaves_a_follower_whose_disk_hangs() {
+    let settings = [
+        "cluster.coordinators=3",
+        "cluster.brokers=3",
+        "input.partitions=1",
+        "topology.parallelism.words=1",
+    ];
+    assert_holds(&run("stall-disk = { who = 'broker-3', for = 'forever' }", &settings));
+}
+
+#[test]
 fn kafka_is_said_to_keep_a_leader_whose_disk_hangs() {
     let outcome = run("stall-disk = { who = 'broker-2', for = 'forever' }", &["cluster.brokers=3"]);
     assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);
     let warning = Warning::KafkaKeepsLeader { broker: Name("broker-2".into()) };
     assert!(outcome.warnings.contains(&warning), "{:?}", outcome.warnings);
+}
+
+#[test]
+fn commits_that_wait_for_a_hanging_disk_are_not_lost() {
+    let settings = [EAST, "services.east.partitions=6", "topology.services.publish=east"];
+    let outcome = run("stall-disk = { who = 'east-2', for = 'forever' }", &settings);
+    assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);
+}
+
+#[test]
+fn a_dead_service_leaves_no_core_to_any_of_its_jobs() {
+    let other = "submit=[{ scenario = 'word-count', at = '0s', \
+                 settings = ['input={ rate = \"5/s\", words.count = 100 }'] }]";
+    let outcome = run("crash = { who = 'broker', down = 'forever' }", &[other]);
+    assert!(outcome.violations().is_empty() && outcome.unjudged().is_some());
 }
 
 #[test]
@@ -204,7 +253,7 @@ fn a_restarted_broker_leaves_no_partition_to_a_dead_one_alone() {
 
 #[test]
 fn chaos_takes_a_broker_away() {
-    let east = ["services.east={ kind = 'kafka', nodes = 3 }", "topology.services.publish=east"];
+    let east = [EAST, "topology.services.publish=east"];
     let scenario = job(&[east[0], east[1], "cluster.workers=1", "chaos=[{ lasting.faults = 1 }]"]);
     for seed in 0..4 {
         let outcome = setup(&scenario, seed).run();

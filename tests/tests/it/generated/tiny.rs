@@ -57,8 +57,8 @@ fn the_trigger_of_an_operation_is_validated() {
 }
 
 fn aimed_jobs() -> impl Iterator<Item = GeneratedJob> {
-    let seeds = range_from_env("TINY_JOBS", 0..1_000);
-    let jobs = seeds.filter(|seed| (11..20).contains(&(seed % 25))).map(GeneratedJob::draw);
+    let seeds = range_from_env("TINY_JOBS", 0..2_000);
+    let jobs = seeds.filter(|seed| (15..24).contains(&(seed % 50))).map(GeneratedJob::draw);
     jobs.inspect(|job| assert!(job.features.contains(&("aimed operations", "enumerated"))))
 }
 

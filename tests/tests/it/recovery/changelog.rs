@@ -123,3 +123,23 @@ fn a_transaction_expires_during_a_long_hand_over_or_pause() {
         }
     }
 }
+
+/// The changelog mixed the copies' times of expiry, so a task restored a state that none had.
+#[test]
+fn active_copies_have_no_state_that_expires_by_their_own_clocks() {
+    let text = "name = 'copies'
+        recovery = 'active-replication'
+        input = { rate = '10/s', words = { count = 10 } }
+        topology.name = 'generated'
+        topology.settings.components = [
+            { name = 'events', kind = 'spout', tasks = 1, from = ['input'] },
+            { name = 'first', kind = 'keys', tasks = 1, from = ['events'], expiry = 'after-write' },
+            { name = 'publish', kind = 'sink', tasks = 1, from = ['first'] },
+        ]";
+    let job = stormglass_format::scenario::Scenario::parse(text, "copies.toml").unwrap();
+    let refusal = job.topology(&stormglass_topologies::Registry::default()).err();
+    assert!(
+        format!("{refusal:?}").contains("`first` has state with a time to live"),
+        "{refusal:?}"
+    );
+}

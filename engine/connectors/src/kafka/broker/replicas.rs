@@ -22,7 +22,6 @@ use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::Partition;
 use stormglass_cluster::connector::ServiceSetup;
 use stormglass_cluster::context::Cx;
-use stormglass_cluster::message::fetch::Fetch;
 use stormglass_cluster::message::service::{ClientId, MessageBody};
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
 use stormglass_cluster::model::command::{Command, LeaderAndIsr};
@@ -168,6 +167,8 @@ pub(super) struct ReplicaManager {
     partitions: Vec<PartitionReplica>,
     request: PendingRequest,
     requested_at: Instant,
+    /// Whether the request was older than [`CONTROLLER_TIMEOUT`] at the last tick.
+    lacks_controller: bool,
     /// Timer of the next tick, and its time.
     tick: Option<(TimerId, Instant)>,
 }
@@ -186,6 +187,7 @@ impl ReplicaManager {
             partitions: (0..logs.count()).map(replica).collect(),
             request: PendingRequest::new(Arc::clone(setup.cluster)),
             requested_at: Instant::ZERO,
+            lacks_controller: false,
             tick: None,
         }
     }
@@ -198,13 +200,21 @@ impl ReplicaManager {
         self.partitions[at].leadership
     }
 
-    /// Whether the leader of a fetched partition has been silent for [`MAX_STALENESS`].
-    pub(super) fn is_stale(&self, fetch: &Fetch, now: Instant) -> bool {
-        self.partitions.iter().any(|replica| {
-            let ReplicaRole::Follower { leader_seen_at, .. } = replica.role else { return false };
-            now.since(leader_seen_at) > MAX_STALENESS
-                && fetch.from.iter().any(|(partition, _)| *partition == replica.partition)
-        })
+    /// Whether this broker leads a log, and the controller has probably elected a successor.
+    pub(super) fn is_fenced(&self, at: usize) -> bool {
+        self.lacks_controller
+            && self.is_leader(at)
+            && self.leadership(at).is_some_and(|known| known.in_sync.count_ones() > 1)
+    }
+
+    /// Whether the readers of a log should try another broker: this one is fenced, has lost the
+    /// leader, or is out of sync and lacks committed records (KIP-392).
+    pub(super) fn is_stale(&self, at: usize, logs: &BrokerLogs, now: Instant) -> bool {
+        let replica = &self.partitions[at];
+        let ReplicaRole::Follower { leader_seen_at, .. } = replica.role else {
+            return self.is_fenced(at);
+        };
+        now.since(leader_seen_at) > MAX_STALENESS || logs.durable_end(at) < replica.committed
     }
 
     /// See [`Broker::in_sync`](super::Broker::in_sync).
@@ -235,7 +245,9 @@ impl ReplicaManager {
             ends.push((logs.partition(at), logs.log(at).end()));
         }
         logs.sync(cx);
-        if !self.request.is_busy() || cx.now().since(self.requested_at) < CONTROLLER_TIMEOUT {
+        self.lacks_controller =
+            self.request.is_busy() && cx.now().since(self.requested_at) >= CONTROLLER_TIMEOUT;
+        if !self.lacks_controller {
             self.others().for_each(|broker| self.replicate(broker, logs, cx));
         }
         self.ask_controller(cx);

@@ -33,6 +33,7 @@ use crate::kafka::group::{GroupReply, GroupRequest};
 use crate::kafka::messages::{LogReply, SinkReply, SinkRequest, TransactionalId};
 use crate::kafka::state::BrokerState;
 use crate::kafka::state::entry::{Entry, LogRequest, Reporter, StateChange};
+use crate::kafka::state::shared_topics::ForeignTransaction;
 
 /// Time for which a committed entry proves that its broker still leads. No follower that has the
 /// entry begins an election before then.
@@ -79,6 +80,8 @@ pub(super) struct RequestLog {
     sent_records: SortedMap<u16, (u64, Instant, Span)>,
     /// Answers to commits, which wait for the markers.
     commit_replies: Vec<(ConnId, ClientId, LogReply)>,
+    /// The open transactions of other jobs, as this leader has last logged them.
+    foreign: Option<Vec<ForeignTransaction>>,
     /// Requests to the leaders of other logs, which may be lost.
     pub(super) outbox: Vec<LogRequest>,
 }
@@ -107,6 +110,7 @@ impl RequestLog {
             sent_markers: SortedMap::new(),
             sent_records: SortedMap::new(),
             commit_replies: Vec::new(),
+            foreign: None,
             outbox: Vec::new(),
         }
     }
@@ -191,12 +195,25 @@ impl RequestLog {
         logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {
+        if let Some(open) = self.changed_foreign(cx) {
+            self.foreign = Some(open.clone());
+            self.append(StateChange::Foreign(open), None, logs, cx);
+        }
         let ClientId { task, generation, .. } =
             request.as_ref().map_or(ClientId::SERVICE, |(_, request)| request.client);
         let (now, reported) = (cx.elapsed(), if self.is_reported { self.applied } else { 0 });
         let entry = Entry { at: to_millis(now), reported, task, generation, change };
         let offset = logs.append_entry(self.log, &Arc::new(entry), now);
         self.own_entries.push_back(OwnEntry { offset, appended_at: now, request });
+    }
+
+    fn changed_foreign(&self, cx: &mut Cx) -> Option<Vec<ForeignTransaction>> {
+        self.state.sinks.foreign(cx).filter(|open| self.foreign.as_ref() != Some(open))
+    }
+
+    /// Returns the age of another job's transaction, if this leader waits for its end.
+    pub(super) fn held_back(&self, cx: &Cx) -> Option<Span> {
+        self.foreign.as_ref().and_then(|_| self.state.sinks.held_back(to_millis(cx.elapsed())))
     }
 
     pub(super) fn on_skip(&mut self, length: Span) {
@@ -223,6 +240,7 @@ impl RequestLog {
             self.own_entries.clear();
             self.disconnect(replies, cx);
         }
+        let applied_before = self.applied;
         let readable = logs.readable(self.log);
         if self.applied < readable.start || self.applied > logs.log(self.log).end() {
             self.state = (*self.empty_state).clone();
@@ -237,6 +255,9 @@ impl RequestLog {
         }
         if !self.is_replicated {
             self.report_state(cx);
+        }
+        if self.is_reported && self.applied != applied_before {
+            self.state.sinks.announce(cx);
         }
         if self.is_replicated && self.is_reported {
             self.complete_transactions(replies, cx);
@@ -256,7 +277,10 @@ impl RequestLog {
         let (participants, now) = (self.state.participants(), cx.elapsed());
         self.sent_markers.retain(|_, sent_at| now.since(*sent_at) < MARKER_RETRY);
         let mut due = Vec::new();
-        for (id, log) in participants.unwritten() {
+        // No marker of this job ends the transaction of another, so hidden commits are polled.
+        let is_shared = cx.shared_server().is_some();
+        for (id, log) in participants.unwritten().chain(participants.hidden().filter(|_| is_shared))
+        {
             if !self.sent_markers.contains_key(&(id, log)) {
                 self.sent_markers.insert((id, log), now);
                 due.push(log);
@@ -310,15 +334,17 @@ impl RequestLog {
         is_due
     }
 
-    /// Whether the leader needs an entry to report its state, or to let a transaction time out.
-    /// Otherwise sets the timer for the next timeout.
+    /// Whether the leader needs an entry to report its state, to let a transaction time out, or to
+    /// end that of another job. Otherwise sets the timer for the next timeout.
     fn is_entry_due(&mut self, cx: &mut Cx) -> bool {
         let left = self.state.next_expiry().map(|at| at - to_millis(cx.elapsed()));
         if let Some(left @ 1..) = left.filter(|_| self.expiry_timer.is_none()) {
             let after = Span::millis(left.unsigned_abs());
             self.expiry_timer = Some(cx.set_timer(Lane(0), after, EXPIRY_TOKEN));
         }
-        !self.is_reported || left.is_some_and(|left| left <= 0)
+        !self.is_reported
+            || left.is_some_and(|left| left <= 0)
+            || self.held_back(cx).is_some() && self.changed_foreign(cx).is_some()
     }
 
     fn report_state(&mut self, cx: &mut Cx) {
@@ -330,6 +356,7 @@ impl RequestLog {
     /// Closes the connections of all clients, which may have missed a reply.
     fn disconnect(&mut self, replies: &mut Replies, cx: &mut Cx) {
         self.is_reported = false;
+        self.foreign = None;
         self.commit_replies.clear();
         self.members.iter_mut().for_each(HostedMembers::clear);
         for conn in self.clients.drain(..) {

@@ -44,8 +44,7 @@ pub(crate) struct GroupReader {
     settings: ConsumerGroupSettings,
     commit_interval: Span,
     is_at_most_once: bool,
-    /// Index of the broker that is taken for the coordinator.
-    broker: usize,
+    lost_connections: usize,
     is_timer_set: bool,
     /// Assigned partitions whose committed offsets are not known yet.
     starting: Vec<Partition>,
@@ -90,7 +89,7 @@ impl GroupReader {
     }
 
     fn coordinator(&self, cx: &SourceContext) -> NodeId {
-        cx.nodes()[self.broker % cx.nodes().len()]
+        cx.choose_node(cx.nodes(), 0, self.lost_connections)
     }
 
     fn send(&self, body: impl MessageBody, cx: &mut SourceContext) {
@@ -277,7 +276,7 @@ impl GroupReader {
         self.give_up(&lost, true, cx);
         self.abandon_fetch(cx);
         (self.unanswered_for, self.is_poll_due, self.fetches_in_flight) = (None, false, 0);
-        self.broker += 1;
+        self.lost_connections += 1;
     }
 
     fn on_heartbeat_timer(&mut self, cx: &mut SourceContext) {

@@ -17,6 +17,7 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::probes::Probe;
 
 use super::forwards::ForwardedRecord;
+use super::shared_topics::ForeignTransaction;
 use crate::kafka::messages::{SinkRequest, TransactionalId};
 use crate::kafka::model::record::{Marker, RecordSet, SharedRecords, TopicRecord};
 
@@ -70,6 +71,8 @@ pub(crate) enum StateChange {
     Forward(u16, u64, Vec<ForwardedRecord>),
     /// The answer of a log, with the number of records that it has received.
     Forwarded(u16, u64),
+    /// All transactions of [other jobs](super::shared_topics) that are open in this log.
+    Foreign(Vec<ForeignTransaction>),
 }
 
 /// A request of a producer or a broker to the leader of a log.

@@ -43,6 +43,10 @@ impl Participants {
         all.map(|(key, _)| *key)
     }
 
+    pub(crate) fn hidden(&self) -> impl Iterator<Item = (TransactionalId, u16)> {
+        self.0.iter().filter(|(_, state)| matches!(state, MarkerState::Hidden)).map(|(key, _)| *key)
+    }
+
     pub(crate) fn unfinished(&self, log: u16) -> Vec<(TransactionalId, Marker)> {
         let of_log = self.0.iter().filter(|((_, other), _)| *other == log);
         let markers = of_log.filter_map(|(&(id, _), state)| match *state {

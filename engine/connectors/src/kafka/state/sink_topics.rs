@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use smol_str::{SmolStr, format_smolstr};
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, ServiceId, TaskId};
+use stormglass_api::ids::{CheckpointId, Child, CommitNumber, Generation, Root, ServiceId, TaskId};
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::cluster::deployments::Deployments;
@@ -26,6 +26,7 @@ use stormglass_sim::time::Span;
 use super::entry::{Reporter, UpsertedRow, shared};
 use super::markers::{Participants, WrittenMarkers};
 use super::read_topic::ReadTopic;
+use super::shared_topics::{ForeignTransaction, SharedPartitions};
 use crate::kafka::bugs;
 use crate::kafka::messages::{LostTransaction, TransactionalId};
 use crate::kafka::model::broker::{Topic, Topics};
@@ -58,6 +59,8 @@ enum TransactionOutcome {
     Committed,
     /// Aborted by the model after its timeout.
     Expired,
+    /// Stand-in for an open transaction of another job.
+    Foreign(ForeignTransaction),
 }
 
 #[derive(Clone, Debug)]
@@ -68,7 +71,7 @@ struct HostedTransaction {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct SinkTopics {
+pub(crate) struct SinkTopics {
     deployments: Deployments,
     service: ServiceId,
     has_changelogs: bool,
@@ -82,6 +85,7 @@ pub(super) struct SinkTopics {
     transaction_timeout: i64,
     /// The topic that another job reads, if its sink writes to this service.
     pub(super) read: Option<Box<ReadTopic>>,
+    pub(super) shared: Option<SharedPartitions>,
     pub(super) participants: Participants,
     pub(super) markers: WrittenMarkers,
 }
@@ -179,6 +183,7 @@ impl SinkTopics {
             transactions: Vec::new(),
             transaction_timeout: cluster.sink.transaction_timeout.as_millis(),
             read: None,
+            shared: None,
             participants: Participants::default(),
             markers: WrittenMarkers::default(),
         };
@@ -270,13 +275,24 @@ impl SinkTopics {
     }
 
     /// Begins a transaction, and returns its index in `transactions`.
-    fn begin(&mut self, id: TransactionalId, topics: &mut Topics, now: i64) -> usize {
-        let mut producer = new_producer(name(id), self.transaction_timeout);
+    fn begin(
+        &mut self,
+        id: TransactionalId,
+        kind: TransactionOutcome,
+        topics: &mut Topics,
+        now: i64,
+    ) -> usize {
+        let (partition, timeout) = match (kind, &self.shared) {
+            (TransactionOutcome::Foreign(foreign), Some(shared)) => {
+                (shared.names[&foreign.partition].clone(), i64::MAX)
+            }
+            _ => (self.partition_of(id.task, id.generation, topics), self.transaction_timeout),
+        };
+        let mut producer = new_producer(name(id), timeout);
         producer.init(topics, now).and_then(|()| producer.begin()).expect("the producer is new");
         let (parts, outcome) = (Vec::new(), TransactionOutcome::Open);
         let transaction =
             SinkTransaction { id, began_at: now, checkpoint: None, parts, records: 0, outcome };
-        let partition = self.partition_of(id.task, id.generation, topics);
         self.transactions.push(HostedTransaction { transaction, producer, partition });
         self.transactions.len() - 1
     }
@@ -295,7 +311,7 @@ impl SinkTopics {
             return None;
         }
         let known = self.transactions.iter().rposition(|hosted| hosted.transaction.id == id);
-        let at = known.unwrap_or_else(|| self.begin(id, topics, now));
+        let at = known.unwrap_or_else(|| self.begin(id, TransactionOutcome::Open, topics, now));
         let HostedTransaction { transaction, producer, partition } = &mut self.transactions[at];
         assert!(transaction.checkpoint.is_none(), "a pre-committed transaction takes no records");
         if !records.outputs.is_empty() {
@@ -361,7 +377,8 @@ impl SinkTopics {
         let mut aborted = Vec::new();
         self.transactions.retain(|HostedTransaction { transaction, .. }| {
             let SinkTransaction { id, outcome, .. } = *transaction;
-            let is_older = self.deployments.succeeds((task, than), (id.task, id.generation))
+            let is_older = !matches!(outcome, TransactionOutcome::Foreign(_))
+                && self.deployments.succeeds((task, than), (id.task, id.generation))
                 && !kept.contains(&id);
             if is_older && outcome == TransactionOutcome::Open {
                 topics.init_producer(Some(&name(id)), self.transaction_timeout, now);
@@ -440,9 +457,67 @@ impl SinkTopics {
             }
             true
         });
+        self.note_readable(topics, now);
+    }
+
+    /// Notes the commits of a partition that have become readable, for the coordinator.
+    pub(super) fn note_readable(&mut self, topics: &mut Topics, now: i64) {
         for transaction in self.take_readable(topics, now) {
             self.markers.readable.insert(transaction.id, transaction.records);
         }
+    }
+
+    /// Ends and begins stand-ins, so that these transactions of other jobs are open.
+    pub(super) fn set_foreign(
+        &mut self,
+        open: &[ForeignTransaction],
+        topics: &mut Topics,
+        now: i64,
+    ) {
+        let mut new = open.to_vec();
+        self.transactions.retain_mut(|HostedTransaction { transaction, producer, .. }| {
+            let TransactionOutcome::Foreign(known) = transaction.outcome else { return true };
+            new.retain(|foreign| *foreign != known);
+            if !open.contains(&known) {
+                producer.abort(topics).expect("a stand-in has no timeout");
+            }
+            open.contains(&known)
+        });
+        let outputs = [SinkOutput { root: Root(0), child: Child(0), fingerprint: 0 }].into();
+        let record = Arc::new(TransactionRecords { outputs, ..Default::default() });
+        for foreign in new {
+            let outcome = TransactionOutcome::Foreign(foreign);
+            let at = self.begin(foreign.id(), outcome, topics, now);
+            self.write(foreign.id(), None, &record, topics, now).expect("it has just begun");
+            self.transactions[at].transaction.outcome = outcome;
+        }
+    }
+
+    /// Shows other jobs the open transactions that have records.
+    pub(crate) fn announce(&self, cx: &mut Cx) {
+        let Some(shared) = &self.shared else { return };
+        let open = self.transactions.iter().filter(|HostedTransaction { transaction, .. }| {
+            transaction.outcome == TransactionOutcome::Open && transaction.records > 0
+        });
+        shared.announce(open.map(|hosted| (hosted.transaction.id, &hosted.partition)), cx);
+    }
+
+    pub(crate) fn foreign(&self, cx: &mut Cx) -> Option<Vec<ForeignTransaction>> {
+        self.shared.as_ref()?.foreign(cx)
+    }
+
+    /// Returns the age of the oldest transaction of another job that hides a committed one.
+    pub(crate) fn held_back(&self, now: i64) -> Option<Span> {
+        let end = |hosted: &HostedTransaction| hosted.transaction.parts.last().map(|(at, _)| *at);
+        let oldest = self.transactions.iter().find(|foreign| {
+            matches!(foreign.transaction.outcome, TransactionOutcome::Foreign(_))
+                && self.transactions.iter().any(|own| {
+                    own.transaction.outcome == TransactionOutcome::Committed
+                        && own.partition == foreign.partition
+                        && end(own) > end(foreign)
+                })
+        });
+        Some(oldest?.transaction.age(now))
     }
 
     /// Returns the number of readable records of a transaction with a marker, unless it is hidden.
@@ -489,6 +564,7 @@ impl SinkTopics {
                     transaction.report_staged(cx)
                 }
                 TransactionOutcome::Expired => cx.observe(transaction.expiry(now)),
+                TransactionOutcome::Foreign(_) => {}
             }
         }
     }
@@ -512,7 +588,7 @@ impl SinkTopics {
     pub(super) fn restore(&mut self, saved: &[SinkTransaction], topics: &mut Topics) {
         let mut batches = Vec::new();
         for transaction in saved {
-            self.begin(transaction.id, topics, transaction.began_at);
+            self.begin(transaction.id, transaction.outcome, topics, transaction.began_at);
             batches.extend(
                 transaction.parts.iter().map(|(offset, part)| (*offset, part, transaction)),
             );
@@ -528,7 +604,7 @@ impl SinkTopics {
             *transaction =
                 SinkTransaction { parts: core::mem::take(&mut transaction.parts), ..*saved };
             match transaction.outcome {
-                TransactionOutcome::Open => {}
+                TransactionOutcome::Open | TransactionOutcome::Foreign(_) => {}
                 TransactionOutcome::Committed => producer.commit(topics).expect("it is open"),
                 TransactionOutcome::Expired => {
                     // A new producer with the same id fences this one, as the timeout did.

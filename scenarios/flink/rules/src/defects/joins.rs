@@ -282,8 +282,8 @@ fn has_twin(site: &Site<'_>) -> bool {
         return false;
     }
     // At that time, only the projection directly above a join may have removed columns.
-    let mut joins = Site::all(site.script, site.insert, None);
-    for mut parent in Site::all(site.script, site.insert, None) {
+    let mut joins = Site::all(site.script, site.insert, site.needs_input);
+    for mut parent in Site::all(site.script, site.insert, site.needs_input) {
         if matches!(parent.part.operator, Operator::Step(Step::Project(_))) {
             parent.needed = (0..parent.part.width()).collect();
             joins.push(parent.below());

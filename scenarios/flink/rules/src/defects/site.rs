@@ -1,5 +1,6 @@
 //! An operator of a query, with the facts that the shapes of defects need.
 
+use std::cell::Cell;
 use std::ops::Range;
 
 use stormglass_api::component::Record;
@@ -27,7 +28,9 @@ pub(super) struct Site<'a> {
     pub(super) needed: ColumnSet,
     /// Whether Flink asks the operator for no `-U`, because the sink takes upserts by its key.
     pub(super) omits_before: bool,
-    known: Option<&'a dyn DefectInput>,
+    pub(super) known: Option<&'a dyn DefectInput>,
+    /// Set when a test asks for the input.
+    pub(super) needs_input: &'a Cell<bool>,
 }
 
 pub(super) fn pick<'c>(row: &[Value], columns: impl IntoIterator<Item = &'c usize>) -> Vec<Value> {
@@ -39,10 +42,11 @@ impl<'a> Site<'a> {
     pub(super) fn all(
         script: &'a Script,
         insert: &'a Insert,
-        known: Option<&'a dyn DefectInput>,
+        needs_input: &'a Cell<bool>,
     ) -> Vec<Self> {
         let (part, needed) = (&insert.relation, (0..insert.relation.width()).collect());
-        let mut site = Site { script, insert, part, needed, omits_before: false, known };
+        let mut site =
+            Site { script, insert, part, needed, omits_before: false, known: None, needs_input };
         let keys = site.flink_keys();
         site.omits_before = site.sink_key().is_some_and(|key| keys.of(part).contains(&key))
             && keys.can_omit_update_before(part);
@@ -256,6 +260,7 @@ impl<'a> Site<'a> {
 
     /// Returns the changes that the operator emits, if they are known.
     pub(super) fn changes(&self) -> Option<Vec<TimedChange>> {
+        self.needs_input.set(true);
         self.known?.changes(self.insert, self.part)
     }
 
@@ -270,6 +275,8 @@ impl<'a> Site<'a> {
 
     /// Returns the records of a table, if they are known.
     pub(super) fn records(&self) -> Option<Vec<&'a Record>> {
-        Some(self.known?.records(&self.table()?.name))
+        let table = self.table()?;
+        self.needs_input.set(true);
+        Some(self.known?.records(&table.name))
     }
 }

@@ -20,7 +20,7 @@ fn a_strategy_has_flinks_keys() {
     assert!(matches!(other.restart_strategy, Some(RestartStrategy::FailureRate { .. })));
     // A restart delay extends the time that the job has to finish.
     let patient = "phases.lull = \"1s\"\nrestart-strategy.fixed-delay.delay = \"5min\"";
-    assert!(with(patient).unwrap().drain_timeout() > Span::secs(300));
+    assert!(with(patient).unwrap().drain_timeout(Span::ZERO) > Span::secs(300));
 }
 
 #[test]

@@ -11,8 +11,9 @@ use stormglass_format::scenario::{
     ActionKind, ActionSpec, EventTriggerSpec, FaultSpec, Role, Scenario, Scope, Target, Time, Ways,
 };
 use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::units::{Between, Share};
 
-use self::actions::{CRASHES, ENDS_OF_CONNECTIONS, OUTAGES, SECONDS};
+use self::actions::{CRASHES, DELAYS, ENDS_OF_CONNECTIONS, OUTAGES, SECONDS};
 use self::discovery::System;
 
 mod actions;
@@ -50,6 +51,8 @@ pub(crate) struct SystemFaults<'a> {
     pub(crate) topology: &'a Topology,
     pub(crate) random: &'a mut RandomStream,
     pub(crate) spares_workers: bool,
+    /// The share of the input at which the present round of faults begins, if there are rounds.
+    pub(crate) round: Option<Share>,
     /// The faults so far.
     pub(crate) faults: Vec<FaultSpec>,
 }
@@ -80,6 +83,32 @@ impl SystemFaults<'_> {
             let odds = if kind.harm().destroys() { ODDS_OF_DATA_LOSS } else { ODDS_OF_AN_ACTION };
             if self.one_in(odds) {
                 self.add_at_any_system(*kind, &systems);
+            }
+        }
+    }
+
+    /// Adds a fault for each eleventh of the input. Half of them follow a delay, which lets
+    /// requests pile up. The last one meets the last records, so no later one heals its damage.
+    pub(crate) fn interrupt_in_rounds(&mut self) {
+        let services = discovery::services(self.scenario, self.topology);
+        let workers = discovery::workers(self.scenario, &services);
+        let coordinators = discovery::coordinators(self.scenario);
+        for percent in (9..100).step_by(9) {
+            self.round = Some(Share::percent(percent));
+            let service = self.draw_service();
+            let of_workers = if self.spares_workers { 0 } else { 8 };
+            let systems = [(of_workers, &workers), (5, &service), (1, &coordinators)];
+            let [slow, system] = [(); 2].map(|()| self.weighted(systems).expect("one has weight"));
+            if self.one_in(2) {
+                let before = Time::Share(Between::just(Share::percent(percent - 2)));
+                self.add_outage(DELAYS, &before.into(), &slow.any);
+            }
+            if self.one_in(3) {
+                self.interrupt(system);
+            } else {
+                let on = self.draw_routine_step(system);
+                let kinds = self.pick(&[CRASHES, OUTAGES, ENDS_OF_CONNECTIONS]);
+                self.hit_actor(kinds, system, &on);
             }
         }
     }

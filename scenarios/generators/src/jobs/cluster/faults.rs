@@ -22,6 +22,7 @@ pub(super) fn add(draft: &mut Draft<'_>, draw: fn(&mut SystemFaults<'_>)) {
         scenario: draft.scenario.as_ref().expect("the job is validated"),
         topology: draft.topology.as_ref().expect("the job is validated"),
         random: &mut draft.random,
+        round: None,
         faults: Vec::new(),
     };
     draw(&mut generator);

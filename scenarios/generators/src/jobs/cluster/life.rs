@@ -5,6 +5,7 @@ use stormglass_format::problem::Diagnostic;
 
 use super::{ENGINE_CASE, SERVICE_CASE, may_restart, scales};
 use crate::jobs::draft::{ClusterOption, Draft, Feature, components, options};
+use crate::jobs::series::Series;
 use crate::jobs::topology::DIRECT_TARGET;
 
 /// Times of the upgrades. Each of the first ones can be left out.
@@ -60,6 +61,43 @@ fn draw(draft: &mut Draft<'_>) {
     }
 }
 
+pub(super) const HELD_UP: &[ClusterOption] = options! {
+    "rescaled", 5: ["checkpoint.interval = '300ms'"] => draw_held_up,
+    "changed", 1: [] => super::upgrade,
+};
+
+/// A lost commit, which the next deployment must repeat, and any fault at any step.
+const HOLD_UPS: [&str; 2] = [
+    "fault += { on = { event = 'checkpoint-completed', since = '{since}%' }, \
+     crash-machine = { down = '500ms..1s', who = '<<{service}|leader>>' } }",
+    "fault += { on = { event = 'checkpoint-<<triggered|acked|completed>>', since = '{since}%' }, \
+     chance = '70%', <<crash-machine = { down|isolate = { for|pause = { for>> = '500ms..1500ms', \
+     who = '<<{service}|worker-of:{sink}|worker|leader>>' } }",
+];
+
+/// Adds four ends of deployments. Most meet a process that has stopped at a step of a checkpoint.
+fn draw_held_up(draft: &mut Draft<'_>) {
+    let mut life = Life::default();
+    for percent in [20, 44, 68, 92] {
+        let mut stop = draft.expand("<<cancel|savepoint>>");
+        let request = if percent > 90 && draft.between(0, 2) > 0 {
+            stop.clear();
+            draft.expand("stop-with-savepoint.drain = <<true|false>>")
+        } else {
+            life.upgrade(draft, &stop)
+        };
+        draft.add("operation", &format!("{{ at = '{percent}%', {request} }}"));
+        let sinks = components(draft, |component| component.is_sink());
+        let sink = draft.pick(&sinks);
+        // A cancel takes no checkpoint of its own.
+        let since = if stop == "cancel" { percent - 3 } else { percent };
+        let fault = draft.pick(&HOLD_UPS).replace("{since}", &since.to_string());
+        let service = draft.accepted().topology.services.get(sink).map_or("receiver", |it| it);
+        let fault = fault.replace("{service}", service).replace("{sink}", sink);
+        draft.try_change(|draft| draft.set_all(&[&fault]));
+    }
+}
+
 /// The effect of the deployments so far on the next start.
 #[derive(Default)]
 pub(super) struct Life {
@@ -73,6 +111,10 @@ impl Life {
         self.has_savepoint |= stop != "cancel";
         let mut from =
             draft.expand("<<checkpoint|checkpoint|savepoint|savepoint|offsets|nothing>>");
+        let is_long_life = draft.turn.series == Series::Lives;
+        if is_long_life && draft.between(0, 7) > 0 {
+            from = if stop == "cancel" { "checkpoint" } else { "savepoint" }.into();
+        }
         let rewinds = |from: &str| from == "nothing" || from == "savepoint" && stop == "cancel";
         if from == "savepoint" && !self.has_savepoint {
             from = "nothing".into();
@@ -97,9 +139,13 @@ impl Life {
         let mut keys = draft.expand("<<|, job-id = 'same'|, job-id = 'new'>>");
         keys += &draft.expand(&format!("<<||, downtime = '{downtime}'>>"));
         for name in components(draft, is_scalable) {
-            if draft.between(0, 2) == 0 && !keeps_tasks {
+            if draft.between(0, 2) <= u64::from(is_long_life) && !keeps_tasks {
                 let fewest = if name == DIRECT_TARGET { 2 } else { 1 };
-                keys += &format!(", parallelism.{name} = {}", draft.between(1, 4).max(fewest));
+                let tasks = match is_long_life {
+                    true => *draft.pick(&[1, 1, 1, 2, 3, 4, 4]),
+                    false => draft.between(1, 4),
+                };
+                keys += &format!(", parallelism.{name} = {}", tasks.max(fewest));
             }
         }
         format!("upgrade = {{ stop = '{stop}', from = '{from}'{keys} }}")

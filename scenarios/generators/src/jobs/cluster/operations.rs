@@ -94,6 +94,10 @@ impl Combination {
     }
 }
 
+pub(crate) fn allows_upgrades((dimension, name): Feature) -> bool {
+    dimension != "recovery" || matches!(mechanism_of(name), "checkpoints" | "micro-batches")
+}
+
 fn mechanism_of(alternative: &str) -> &'static str {
     let own = RECOVERY.iter().filter(|option| option.name == alternative);
     let mut settings = own.flat_map(|option| option.settings);
@@ -226,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn the_jobs_of_any_thousand_seeds_have_each_combination() {
+    fn the_jobs_of_any_two_thousand_seeds_have_each_combination() {
         let all = Vec::from_iter((1_234..1_594).map(Combination::numbered));
         for &mechanism in RecoveryMechanism::ALL {
             assert!(RECOVERY.iter().any(|option| mechanism_of(option.name) == mechanism.name()));

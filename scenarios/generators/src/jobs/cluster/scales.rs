@@ -1,6 +1,7 @@
 //! The sizes of a tiny job, and the scale of time.
 
-use crate::jobs::draft::{ClusterOption, Draft, options};
+use crate::jobs::connectors::tolerates_silence;
+use crate::jobs::draft::{ClusterOption, Draft, components, options};
 use crate::jobs::records::{self, RECORD_COUNT};
 use crate::jobs::script::GENERATED_SCRIPT;
 
@@ -25,6 +26,24 @@ fn draw_sizes(draft: &mut Draft<'_>) {
     for setting in SIZE_KEYS {
         if draft.between(0, 1) == 0 {
             draft.try_change(|draft| draft.set_all(&[setting]));
+        }
+    }
+}
+
+pub(super) const PAUSES: &[ClusterOption] = options! {
+    "until the end", 1: [] => step_clocks,
+    "for ever", 1 if tolerates_silence: ["input.endless = true"] => step_clocks,
+};
+
+/// Moves wall clocks soon after a record, while its timers wait.
+fn step_clocks(draft: &mut Draft<'_>) {
+    for bolt in components(draft, |bolt| bolt.timing.has_processing_timers).iter().take(2) {
+        for since in [10, 35, 60] {
+            let fault = format!(
+                "{{ on = {{ event = 'executed', since = '{since}%', nth = '10..200' }}, \
+                 step-clock = {{ who = 'worker-of:{bolt}', by = '-400ms..100ms' }} }}"
+            );
+            draft.try_change(|draft| draft.add("fault", &fault));
         }
     }
 }
@@ -65,6 +84,10 @@ pub(super) fn allow_skips(draft: &mut Draft<'_>) {
             draft.job.settings.remove("clock.drift");
             draft.job.settings.remove("network.between-zones");
             draft.job.settings.remove("rare-events");
+            if draft.sets("unusual-settings") {
+                // It leaves stated keys alone.
+                draft.set_all(&["cluster.clients = 0", "network.loss = '0%'"]);
+            }
         }
     }
 }

@@ -106,6 +106,17 @@ fn what_was_not_committed_may_be_consumed_again() {
 }
 
 #[test]
+fn a_bolt_begins_with_the_state_that_it_has_logged() {
+    let (mut history, task, transactions) = (History::new(), COUNT, 1);
+    for (is_restored, print) in [(false, 7), (true, 7), (true, 8)] {
+        assert!(history.findings().is_empty());
+        history.acking(AckingEvent::StateHeld { task, transactions, is_restored, print });
+        history.commit(task, 0, 0);
+    }
+    assert_eq!(history.findings(), [&Finding::LoggedStateAltered { task, transactions }]);
+}
+
+#[test]
 fn copies_commit_each_tuple_once() {
     let mut history = History::new();
     history.read(2);

@@ -28,6 +28,12 @@ pub(super) const OUTAGES: &Outages = &[
     (1, ActionKind::FailSyncs),
 ];
 pub(super) const CRASHES: &Outages = &[(3, ActionKind::CrashMachine), (1, ActionKind::Crash)];
+pub(super) const DELAYS: &Outages = &[
+    (2, ActionKind::Clog),
+    (2, ActionKind::SlowLink),
+    (2, ActionKind::SlowDisk),
+    (1, ActionKind::SlowCpu),
+];
 pub(super) const ENDS_OF_CONNECTIONS: &Outages =
     &[(1, ActionKind::BreakConnections), (1, ActionKind::CrashMachine)];
 
@@ -58,6 +64,7 @@ impl SystemFaults<'_> {
             // A crash does its harm at once. Other outages need a timeout.
             let lengths = match victim(when, target).role() {
                 _ if kind.kills() => [(14, BRIEF), (5, SECONDS), (1, LONG)],
+                _ if self.round.is_some() => [(3, BRIEF), (12, SECONDS), (1, LONG)],
                 Some(Role::Worker) => [(1, BRIEF), (2, SECONDS), (4, LONG)],
                 _ => [(1, BRIEF), (2, SECONDS), (1, LONG)],
             };

@@ -121,7 +121,7 @@ impl SystemFaults<'_> {
             let percents = (max.0 - since.0) / Share::percent(1).0;
             since.0 += Share::percent(self.random.between(0, percents.into()) as u32).0;
         }
-        on.since = Some(Time::Share(Between::just(since)));
+        on.since = Some(Time::Share(Between::just(self.round.unwrap_or(since))));
         if on.is_io() || matches!(on.event, Observed(event) if event.is_once_per_task()) {
             on.nth = self.draw_number(MAX_NUMBER);
         }
