@@ -380,6 +380,8 @@ impl Component {
 pub struct Topology {
     pub(super) name: SmolStr,
     pub(super) components: Vec<Component>,
+    /// The component of each task, by task id minus 1. Most events need it.
+    pub(super) task_components: Vec<ComponentId>,
     pub(super) topological_order: Vec<ComponentId>,
     pub(super) groups: KeyGroups,
     pub(super) commutative: bool,
@@ -506,9 +508,8 @@ impl Topology {
     /// If the task does not exist.
     #[inline]
     pub fn component_of(&self, task: TaskId) -> &Component {
-        let has_task =
-            |c: &&Component| c.first_task <= task && task.0 < c.first_task.0 + c.parallelism;
-        self.components.iter().find(has_task).expect("a task of this topology")
+        let id = self.task_components.get(usize::from(task.0).wrapping_sub(1));
+        self.component(*id.expect("a task of this topology"))
     }
     pub fn is_watermark_input(&self, input: &Input) -> bool {
         self.component(input.from).timing.stream == Some(input.stream)
@@ -516,7 +517,7 @@ impl Topology {
     /// Number of tasks of all components; their ids are `1..=tasks()`.
     #[inline]
     pub fn tasks(&self) -> u16 {
-        self.components.iter().map(|c| c.parallelism).sum()
+        self.task_components.len() as u16
     }
     /// Returns the indexes of the tasks of `to` that a task can reach by one subscription. The
     /// shares of [`Grouping::Forward`] are those of Flink's `POINTWISE` edges.

@@ -112,6 +112,7 @@ impl TopologyHarness {
         for (task, component) in (1..).zip(&mut topology.components) {
             (component.parallelism, component.first_task) = (1, TaskId(task));
         }
+        topology.task_components.dedup();
         let bolt = |component: &Component| {
             let is_bolt = matches!(component.kind, ComponentKind::Bolt(_));
             is_bolt.then(|| BoltHarness::for_component(topology.clone(), component.id))

@@ -335,12 +335,12 @@ impl TopologyBuilder {
         }
         foreign::subscribe_to_writes(&mut sorted)?;
         timing::wire_timers(&mut sorted)?;
-        let mut first_task = 1;
-        let mut components = Vec::new();
+        let (mut components, mut task_components) = (Vec::new(), Vec::new());
         for (at, builder) in sorted.iter().enumerate() {
+            let first_task = task_components.len() as u16 + 1;
             let mut component = builder.validate(at, first_task, &sorted, self.max_parallelism)?;
             component.partitions = builder.partitions(&self.topics)?;
-            first_task += component.parallelism;
+            task_components.extend(component.tasks().map(|_| component.id));
             components.push(component);
         }
         let order = sort_topologically(&components)?;
@@ -358,6 +358,7 @@ impl TopologyBuilder {
         Ok(Topology {
             name: self.name.clone(),
             components,
+            task_components,
             topological_order: order,
             groups: KeyGroups { count: self.max_parallelism, plain: self.plain_key_groups },
             commutative: self.commutative,
