@@ -99,7 +99,8 @@ pub fn flink_defects(script: &Script) -> Vec<FlinkDefect> {
 }
 
 /// Returns the defects that one of `inputs` can set off. For an unknown input, the shape decides.
-/// Known inputs also show the defects that any job can meet with unusual records.
+/// Known inputs also show the defects that any job can meet with unusual records. They may differ
+/// only in how the records of their tables are interleaved. An unknown input must come first.
 pub fn find_defects(script: &Script, inputs: &[Option<&dyn DefectInput>]) -> Vec<FlinkDefect> {
     let (mut found, needs_input) = (Vec::new(), Cell::new(true));
     let inserts = script.job.inserts.iter();

@@ -552,7 +552,8 @@ impl SharedAuditor {
         auditor
     }
 
-    fn new(topology: &Topology, specifications: Specifications) -> Self {
+    /// Creates an auditor of all keys that no harness reports to yet.
+    pub fn new(topology: &Topology, specifications: Specifications) -> Self {
         let auditor = Auditor::new(Arc::new(topology.clone()), KeySample::All, specifications);
         SharedAuditor(Rc::new(RefCell::new(auditor)))
     }

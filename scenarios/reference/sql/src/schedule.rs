@@ -4,6 +4,7 @@
 //! Time between steps costs nothing, so a time to live of days can pass.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use stormglass_api::component::{ComponentError, Outcome, Record};
@@ -165,9 +166,16 @@ pub struct ScheduleDriver<'a> {
 
 impl<'a> ScheduleDriver<'a> {
     pub fn new(job: &'a Job, topology: &'a Topology) -> Self {
+        let mut driver = Self::without_audit(job, topology);
+        driver.harness.audit(Rc::new(driver.auditor.clone()));
+        driver
+    }
+
+    /// As [`ScheduleDriver::new`], for a caller that needs only rows. The auditor sees no step.
+    pub fn without_audit(job: &'a Job, topology: &'a Topology) -> Self {
         let mut harness = TopologyHarness::new(topology);
         harness.buffered_until = buffered_until;
-        let auditor = SharedAuditor::attach(&mut harness, specification);
+        let auditor = SharedAuditor::new(harness.topology(), specification);
         let scanned = job.inserts.iter().flat_map(|insert| insert.relation.scanned_tables());
         let tables = scanned.map(|at| (job.tables[at].name.as_str(), job.is_streamed(at)));
         let is_streamed = tables.filter(|(name, _)| topology.find(name).is_some()).collect();

@@ -1,14 +1,18 @@
 //! The rows that wait for a watermark in a job whose input has no end. If further input can move
 //! the watermark, they are only counted. Otherwise they have the fate `stuck-watermark`.
 
+use std::cell::LazyCell;
+
 use stormglass_api::ids::Partition;
+use stormglass_api::test_driver::TopologySnapshot;
 use stormglass_api::time::END;
-use stormglass_api::topology::Component;
+use stormglass_api::topology::{Component, Topology};
 use stormglass_flink_host::diagnosis::ReleasedRows;
 use stormglass_format::scenario::Scenario;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference_sql::run_oracle::JobOracle;
-use stormglass_reference_sql::schedule::{InputStep, ScheduleDriver, StepRecord};
+use stormglass_reference_sql::schedule::{InputStep, ScheduleDriver, SinkChanges, StepRecord};
+use stormglass_sql_formats::table::Table;
 use stormglass_sql_plan::is_bounded;
 use stormglass_sql_plan::job::Job;
 
@@ -87,6 +91,14 @@ pub(super) fn judge(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome
     if !parsed.is_endless() || !has_event_time || scenario.lack_of_meaning().is_some() {
         return;
     }
+    let plan = LazyCell::new(|| job.plan("job").and_then(|planned| planned.build()).ok());
+    let mut kept = None;
+    let mut rows_at_end = |stuck| {
+        let mut input = kept.take().or_else(|| ReadInput::new(setup, job, plan.as_ref()?))?;
+        let rows = input.rows_at_end(stuck)?;
+        kept = Some(input);
+        Some(rows)
+    };
     for table in job.tables.iter().filter(|it| it.watermark.is_some() && it.idle_timeout.is_none())
     {
         let declared = &table.description;
@@ -99,7 +111,7 @@ pub(super) fn judge(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome
         {
             let is_stated = states_partitions(scenario, spout);
             let spare = SpareTasks { source: &table.name, tasks, is_stated };
-            for rows in rows_at_end(setup, job, Some(spare.source)).unwrap_or_default() {
+            for rows in rows_at_end(Some(spare.source)).unwrap_or_default() {
                 spare.judge(scenario, rows, outcome);
             }
         }
@@ -107,7 +119,7 @@ pub(super) fn judge(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome
     let has_files = scenario.script_topics().iter().any(|(_, topic)| topic.source.file().is_some());
     let has_ended = !log.is_unbounded && checkers.recovery.has_finished();
     if has_files && has_ended && scenario.audits_all(log.len()) {
-        for ReleasedRows { sink, rows, all } in rows_at_end(setup, job, None).unwrap_or_default() {
+        for ReleasedRows { sink, rows, all } in rows_at_end(None).unwrap_or_default() {
             outcome.assume(Assumed::EndOfInput { sink, rows, all });
         }
     }
@@ -147,55 +159,85 @@ fn judge_unused_partitions(setup: &Setup, dataflow: &Dataflow, outcome: &mut Run
     }
 }
 
-/// Runs a script without a cluster, and counts the rows that wait for the end of the `stuck` table,
-/// or else for that of any. `None` if the query fails on the input.
-fn rows_at_end(setup: &Setup, job: &Job, stuck: Option<&str>) -> Option<Vec<ReleasedRows>> {
-    let Setup { scenario, topology, log, .. } = setup;
-    let plan = job.plan("job").and_then(|planned| planned.build()).ok()?;
-    let tables = job.tables.iter().filter(|table| plan.spouts().any(|it| *it.name == table.name));
-    let limit = if scenario.audits_all(log.len()) { usize::MAX } else { SAMPLED_RECORDS };
-    let clock = scenario.clock_epoch().as_millis();
-    let pause = InputStep { clock, holds_watermarks: true, ..Default::default() };
-    let (mut sample, mut end) = (pause.clone(), pause.clone());
-    for name in tables.clone().map(|table| &table.name) {
-        if let Some((_, records)) = table_input(scenario, topology, log, name) {
-            let place = |(record, position)| StepRecord { table: name.clone(), position, record };
-            sample.records.extend(records.take(limit).map(place));
+/// A script that has read its input without a cluster, and has seen no watermark yet.
+struct ReadInput<'a> {
+    setup: &'a Setup,
+    tables: Vec<&'a Table>,
+    driver: ScheduleDriver<'a>,
+    state: TopologySnapshot,
+    /// A step without records, in which the watermarks stand still.
+    pause: InputStep,
+    published: SinkChanges,
+}
+
+impl<'a> ReadInput<'a> {
+    /// Returns `None` if the query fails on the input.
+    fn new(setup: &'a Setup, job: &'a Job, plan: &'a Topology) -> Option<Self> {
+        let Setup { scenario, topology, log, .. } = setup;
+        let is_read = |table: &&Table| plan.spouts().any(|spout| *spout.name == table.name);
+        let tables = Vec::from_iter(job.tables.iter().filter(is_read));
+        let limit = if scenario.audits_all(log.len()) { usize::MAX } else { SAMPLED_RECORDS };
+        let clock = scenario.clock_epoch().as_millis();
+        let pause = InputStep { clock, holds_watermarks: true, ..Default::default() };
+        let mut sample = pause.clone();
+        for Table { name, .. } in &tables {
+            if let Some((_, records)) = table_input(scenario, topology, log, name) {
+                let place =
+                    |(record, position)| StepRecord { table: name.clone(), position, record };
+                sample.records.extend(records.take(limit).map(place));
+            }
         }
-        end.ended.push(name.clone());
+        let mut driver = ScheduleDriver::without_audit(job, plan);
+        let published = driver.step(&sample).ok()?;
+        Some(ReadInput {
+            setup,
+            tables,
+            state: driver.harness.snapshot(),
+            driver,
+            pause,
+            published,
+        })
     }
-    let mut driver = ScheduleDriver::new(job, &plan);
-    let at_once = driver.step(&sample).ok()?;
-    let watermarks = tables.clone().filter_map(|table| {
-        Some(driver.harness.max_event_time(&table.name)?.saturating_sub(table.watermark?.1))
-    });
-    let highest = watermarks.max();
-    for table in tables.filter(|table| Some(table.name.as_str()) != stuck) {
-        let of_partition = |partition: u16| {
-            let (column, delay) = table.watermark?;
-            let own = log.partitions.get(usize::from(partition)).filter(|own| !own.is_empty())?;
-            let times =
-                own.records().filter_map(|record| table.added_row(&record)?[column].as_int());
-            let newest = times.max().or(driver.harness.max_event_time(&table.name))?;
-            Some(newest.saturating_sub(delay))
-        };
-        let watermark = if stuck.is_some() || is_bounded(&table.description) {
-            Some(END)
-        } else if table.idle_timeout.is_some() {
-            highest
-        } else {
-            topology.find(&table.name)?.partitions.clone().map(of_partition).min().flatten()
-        };
-        if let Some(time) = watermark {
-            driver.harness.watermark(&table.name, time).ok()?;
+
+    /// Counts the rows that wait for the end of the `stuck` table, or else for that of any. `None`
+    /// if the query fails, after which its bolts can hold rows that no restore removes.
+    fn rows_at_end(&mut self, stuck: Option<&str>) -> Option<Vec<ReleasedRows>> {
+        let ReadInput { setup: Setup { topology, log, .. }, tables, driver, .. } = self;
+        let keeps_event_time = true;
+        driver.harness.restore(&self.state, keeps_event_time);
+        let watermarks = tables.iter().filter_map(|table| {
+            Some(driver.harness.max_event_time(&table.name)?.saturating_sub(table.watermark?.1))
+        });
+        let highest = watermarks.max();
+        for table in tables.iter().filter(|table| Some(table.name.as_str()) != stuck) {
+            let of_partition = |partition: u16| {
+                let (column, delay) = table.watermark?;
+                let own =
+                    log.partitions.get(usize::from(partition)).filter(|own| !own.is_empty())?;
+                let times =
+                    own.records().filter_map(|record| table.added_row(&record)?[column].as_int());
+                let newest = times.max().or(driver.harness.max_event_time(&table.name))?;
+                Some(newest.saturating_sub(delay))
+            };
+            let watermark = if stuck.is_some() || is_bounded(&table.description) {
+                Some(END)
+            } else if table.idle_timeout.is_some() {
+                highest
+            } else {
+                topology.find(&table.name)?.partitions.clone().map(of_partition).min().flatten()
+            };
+            if let Some(time) = watermark {
+                driver.harness.watermark(&table.name, time).ok()?;
+            }
         }
+        let in_time = driver.step(&self.pause).ok()?;
+        let ended = tables.iter().map(|table| table.name.clone()).collect();
+        let mut found = Vec::new();
+        for (sink, released) in driver.step(&InputStep { ended, ..self.pause.clone() }).ok()? {
+            let rows = released.len() as u64;
+            let all = rows + (self.published[&sink].len() + in_time[&sink].len()) as u64;
+            found.extend((rows > 0).then_some(ReleasedRows { sink, rows, all }));
+        }
+        Some(found)
     }
-    let in_time = driver.step(&pause).ok()?;
-    let mut found = Vec::new();
-    for (sink, released) in driver.step(&end).ok()? {
-        let rows = released.len() as u64;
-        let all = rows + (at_once[&sink].len() + in_time[&sink].len()) as u64;
-        found.extend((rows > 0).then_some(ReleasedRows { sink, rows, all }));
-    }
-    Some(found)
 }

@@ -276,7 +276,8 @@ impl<'a> Site<'a> {
     /// Returns the records of a table, if they are known.
     pub(super) fn records(&self) -> Option<Vec<&'a Record>> {
         let table = self.table()?;
-        self.needs_input.set(true);
+        // All known inputs have the same records.
+        self.needs_input.update(|needs| needs || self.known.is_none());
         Some(self.known?.records(&table.name))
     }
 }
