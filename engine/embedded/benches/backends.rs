@@ -219,15 +219,16 @@ fn bench_log(state: &KeyedState) {
 fn bench_embedded(state: &KeyedState) {
     let (entries, _) = state.entries();
     let taken = median_nanos(MemoryDisk::default, |disk| {
-        Redb.create(disk, FILE, &entries).expect("a disk without faults");
+        Redb::default().create(disk, FILE, &entries).expect("a disk without faults");
     });
     print_row("embedded", "store made with all keys", taken, KEYS);
     let mut disk = MemoryDisk::default();
-    Redb.create(&mut disk, FILE, &entries).expect("a disk without faults");
+    Redb::default().create(&mut disk, FILE, &entries).expect("a disk without faults");
     let commit = |disk: &mut MemoryDisk, changes: &[EntryChange]| {
         let all: Vec<_> = (0..GROUPS).map(|group| range_of(KeyGroup(group))).collect();
-        let stored =
-            Redb.commit(disk, FILE, &entries[0], changes, &all).expect("a disk without faults");
+        let stored = Redb::default()
+            .commit(disk, FILE, &entries[0], changes, &all)
+            .expect("a disk without faults");
         let mut layers = GroupMerger::default();
         layers.apply_entries(&stored).expect("they are rows");
         black_box(layers.finish());
@@ -237,7 +238,7 @@ fn bench_embedded(state: &KeyedState) {
     print_row("embedded", "cut: 1 % committed, all read back", taken, KEYS);
     let everything = Vec::new()..vec![0xff; 5];
     let scan = |disk: &mut MemoryDisk| {
-        let entries = Redb.scan(disk, FILE, &everything).expect("a disk without faults");
+        let entries = Redb::default().scan(disk, FILE, &everything).expect("a disk without faults");
         restore_entries(&entries);
     };
     let taken = median_nanos(|| disk.clone(), scan);

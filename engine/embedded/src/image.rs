@@ -12,7 +12,7 @@ use redb::StorageBackend;
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
 #[expect(clippy::disallowed_types, reason = "redb's trait wants it shared; nobody ever waits")]
-type Shared<T> = std::sync::Mutex<T>;
+pub(crate) type Shared<T> = std::sync::Mutex<T>;
 
 /// A file in memory. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +44,11 @@ impl Image {
     pub(crate) fn deep_copy(&self) -> Self {
         let bytes = self.with(|file| file.bytes.clone());
         Image(Arc::new(Shared::new(File { bytes, ..File::default() })))
+    }
+
+    /// Whether an image that is no clone of this one has the same bytes.
+    pub(crate) fn has_bytes_of(&self, other: &Image) -> bool {
+        self.with(|file| other.with(|other| file.bytes == other.bytes))
     }
 
     pub(crate) fn is_empty(&self) -> bool {

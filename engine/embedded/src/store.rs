@@ -4,22 +4,35 @@
 //! until its process ends. Every open therefore finds a file that was not closed cleanly. Commits
 //! store the metadata that redb needs for a quick repair.
 
+use std::collections::BTreeMap;
+
 use redb::{Builder, Database, ReadableDatabase, TableDefinition};
 use stormglass_api::storage_engine::{
     EntryChange, KeyRange, StorageEngine, StorageError, StoredEntry,
 };
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
-use crate::image::{FileOp, Image, replay};
+use crate::image::{FileOp, Image, Shared, replay};
 
 /// The only table of a store.
 const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
 /// Size of redb's page cache. Small, because a file is open for one call only.
 const CACHE_BYTES: usize = 1 << 20;
 
-/// Storage engine backed by redb. Stateless: each store is a file.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Redb;
+/// Storage engine backed by redb. Each store is a file, and no result depends on anything else.
+#[derive(Debug, Default)]
+pub struct Redb {
+    /// The file that was last written in each folder. A file with these bytes needs no check of
+    /// its integrity, which takes over a quarter of a commit.
+    written: Shared<BTreeMap<String, Image>>,
+}
+
+impl Redb {
+    fn with_last_written<R>(&self, file: &str, f: impl FnOnce(&mut Image) -> R) -> R {
+        let folder = file.rsplit_once('/').map_or("", |(folder, _)| folder);
+        f(self.written.lock().expect("no holder panics").entry(folder.into()).or_default())
+    }
+}
 
 /// Returns the temporary name under which a store is created. A power loss during creation leaves a
 /// file that redb refuses to open.
@@ -37,6 +50,7 @@ impl StorageEngine for Redb {
         let image = Image::default();
         let puts = entries.iter().map(|(key, value)| (&key[..], Some(&value[..])));
         let ops = create_image(&image, puts).expect("an image has no faults");
+        self.with_last_written(file, |last| *last = image);
         let temp = temp_name(file);
         // Truncate any file left by a crash, so that none of its bytes remain.
         disk.set_len(&temp, 0).map_err(StorageError::Disk)?;
@@ -55,9 +69,14 @@ impl StorageEngine for Redb {
         read: &[KeyRange],
     ) -> Result<Vec<StoredEntry>, StorageError> {
         let image = load(disk, file)?;
+        // redb trusts a file that it opens normally, and may panic on corruption.
+        if !self.with_last_written(file, |last| last.has_bytes_of(&image)) {
+            read_checked_copy(&image, &[]).map_err(corrupt)?;
+        }
         let puts = changes.iter().map(|change| (&change.key[..], change.value.as_deref()));
         let done = commit_image(&image, expected, puts, read).map_err(corrupt)?;
         let (ops, entries) = done.ok_or(StorageError::Corrupt)?;
+        self.with_last_written(file, |last| *last = image);
         replay(ops, disk, file).map_err(StorageError::Disk)?;
         Ok(entries)
     }
@@ -85,13 +104,6 @@ fn load(disk: &mut dyn BlockingDisk, file: &str) -> Result<Image, StorageError> 
 /// Maps any redb error to `Corrupt`: an image never fails, so the file's contents must be invalid.
 fn corrupt(_: redb::Error) -> StorageError {
     StorageError::Corrupt
-}
-
-/// Opens a non-empty file. redb trusts a file that it opens normally and may panic on corruption,
-/// so a copy is first checked page by page.
-fn open(image: &Image) -> Result<Database, redb::Error> {
-    read_checked_copy(image, &[])?;
-    Ok(builder().create_with_backend(image.clone())?)
 }
 
 /// Reads a copy after an integrity check. The copy absorbs redb's writes during check and repair.
@@ -140,7 +152,7 @@ fn commit_image<'a>(
     puts: impl Iterator<Item = Put<'a>>,
     ranges: &[KeyRange],
 ) -> Result<Option<CommitOutput>, redb::Error> {
-    let database = open(image)?;
+    let database = builder().create_with_backend(image.clone())?;
     let table = database.begin_read()?.open_table(TABLE)?;
     if table.get(&key[..])?.is_none_or(|found| found.value() != &value[..]) {
         return Ok(None);

@@ -52,7 +52,7 @@ struct Writer {
 
 impl Writer {
     fn create_store(&mut self, commit: u64, cx: &mut dyn Context<Self>) {
-        match Redb.create(cx.blocking_disk(Lane(0)), FILE, &host::model(commit)) {
+        match Redb::default().create(cx.blocking_disk(Lane(0)), FILE, &host::model(commit)) {
             Ok(()) => cx.post(Lane(0), Committed(commit)),
             Err(_) => cx.exit(),
         }
@@ -76,7 +76,7 @@ impl Process for Writer {
         match event {
             Event::Start => {
                 let disk = cx.blocking_disk(lane);
-                let found = Redb.scan(disk, FILE, &host::everything());
+                let found = Redb::default().scan(disk, FILE, &host::everything());
                 let found = found.map(|entries| host::commit_of(&entries));
                 self.recovered = Some(found);
                 match found {
@@ -88,7 +88,7 @@ impl Process for Writer {
                 self.durable = Some(n);
                 let (next, all) = (n + 1, [host::everything()]);
                 let (held, changes) = (host::mark(n), host::changes(next));
-                match Redb.commit(cx.blocking_disk(lane), FILE, &held, &changes, &all) {
+                match Redb::default().commit(cx.blocking_disk(lane), FILE, &held, &changes, &all) {
                     Ok(entries) => {
                         assert_eq!(host::commit_of(&entries), next);
                         cx.post(lane, Committed(next));

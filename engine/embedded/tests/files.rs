@@ -81,17 +81,21 @@ impl BlockingDisk for MemoryDisk {
 
 /// Returns a disk with a store after `commits` commits.
 fn store(commits: u64) -> MemoryDisk {
+    store_of(&Redb::default(), commits)
+}
+
+fn store_of(redb: &Redb, commits: u64) -> MemoryDisk {
     let mut disk = MemoryDisk::default();
-    Redb.create(&mut disk, FILE, &host::model(0)).expect("a disk that never fails");
+    redb.create(&mut disk, FILE, &host::model(0)).expect("a disk that never fails");
     for n in 1..=commits {
         let (held, changes) = (host::mark(n - 1), host::changes(n));
-        Redb.commit(&mut disk, FILE, &held, &changes, &[]).expect("a disk that never fails");
+        redb.commit(&mut disk, FILE, &held, &changes, &[]).expect("a disk that never fails");
     }
     disk
 }
 
 fn scan(disk: &mut MemoryDisk) -> Result<u64, StorageError> {
-    Redb.scan(disk, FILE, &host::everything()).map(|entries| host::commit_of(&entries))
+    Redb::default().scan(disk, FILE, &host::everything()).map(|entries| host::commit_of(&entries))
 }
 
 /// Runs with this backend depend on the order and sizes of redb's I/O. If a redb update changes
@@ -106,6 +110,18 @@ fn a_fixed_history_does_the_io_that_is_pinned() {
 }
 
 #[test]
+fn a_commit_does_the_same_with_and_without_the_check_of_integrity() {
+    let (writer, all) = (Redb::default(), [host::everything()]);
+    let disk = store_of(&writer, 7);
+    let [known, checked] = [writer, Redb::default()].map(|redb| {
+        let mut disk = disk.clone();
+        let entries = redb.commit(&mut disk, FILE, &host::mark(7), &host::changes(8), &all);
+        (entries.expect("the file is intact"), disk.trace.finish64(), disk.files)
+    });
+    assert!(known == checked);
+}
+
+#[test]
 fn a_file_that_is_not_a_store_is_refused() {
     let mut disk = MemoryDisk::default();
     assert_eq!(scan(&mut disk), Err(StorageError::Missing));
@@ -113,7 +129,8 @@ fn a_file_that_is_not_a_store_is_refused() {
         disk.files.insert(FILE.to_string(), bytes);
         assert_eq!(scan(&mut disk), Err(StorageError::Corrupt));
         let all = [host::everything()];
-        let outcome = Redb.commit(&mut disk, FILE, &host::mark(0), &host::changes(1), &all);
+        let outcome =
+            Redb::default().commit(&mut disk, FILE, &host::mark(0), &host::changes(1), &all);
         assert_eq!(outcome, Err(StorageError::Corrupt));
     }
 }
@@ -123,7 +140,7 @@ fn a_commit_requires_its_predecessor() {
     let (mut disk, older) = (store(5), store(4).files[FILE].clone());
     disk.files.insert(FILE.to_string(), older.clone());
     let (changes, all) = (host::changes(6), [host::everything()]);
-    let outcome = Redb.commit(&mut disk, FILE, &host::mark(5), &changes, &all);
+    let outcome = Redb::default().commit(&mut disk, FILE, &host::mark(5), &changes, &all);
     assert_eq!((outcome, &disk.files[FILE]), (Err(StorageError::Corrupt), &older));
 }
 
@@ -131,7 +148,7 @@ fn a_commit_requires_its_predecessor() {
 fn a_store_is_made_in_the_place_of_another() {
     let mut disk = store(9);
     disk.files.insert(format!("{FILE}.new"), vec![1; 3_000_000]);
-    Redb.create(&mut disk, FILE, &host::model(4)).expect("a disk that never fails");
+    Redb::default().create(&mut disk, FILE, &host::model(4)).expect("a disk that never fails");
     assert_eq!((scan(&mut disk), disk.files.len()), (Ok(4), 1));
 }
 
@@ -144,7 +161,8 @@ proptest! {
     fn rot_never_becomes_state(
         flips in prop::collection::vec((any::<prop::sample::Index>(), 0u8..8), 1..9),
     ) {
-        let mut disk = store(12);
+        let redb = Redb::default();
+        let mut disk = store_of(&redb, 12);
         let bytes = disk.file(FILE);
         for (at, bit) in flips {
             let at = at.index(bytes.len());
@@ -152,8 +170,11 @@ proptest! {
         }
         // A commit may miss the corruption, but must not panic or return wrong entries.
         let (held, changes, all) = (host::mark(12), host::changes(13), [host::everything()]);
-        if let Ok(entries) = Redb.commit(&mut disk.clone(), FILE, &held, &changes, &all) {
+        let mut written = disk.clone();
+        if let Ok(entries) = redb.commit(&mut written, FILE, &held, &changes, &all) {
             prop_assert_eq!(host::commit_of(&entries), 13);
+            // The next commit trusts this file, so it must pass the check.
+            prop_assert_eq!(scan(&mut written), Ok(13));
         }
         match scan(&mut disk) {
             Ok(found) => prop_assert!(found <= 12),
