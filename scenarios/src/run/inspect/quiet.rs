@@ -25,7 +25,7 @@ use stormglass_sql_plan::create_table::file_policy::FilePolicy;
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::outcome::QuietFacts;
 use crate::run::cluster::SimulatedCluster;
-use crate::run::faults::FaultInjector;
+use crate::run::faults::{FaultInjector, injection_time};
 use crate::run::setup::Setup;
 use crate::run::termination::Progress;
 
@@ -34,11 +34,13 @@ const WARM_UP: Span = Span::mins(5);
 /// Minimum time that is simulated after a fault, a failure or an operation.
 const MIN_CALM: Span = Span::mins(1);
 /// Minimum length of the whole wait for the next record or fault. Deadlines divide it into skips.
-const MIN_GAP: Span = Span::secs(10);
+const MIN_GAP: Span = Span::secs(2);
+/// Time before a fault in which the empty checkpoints next to a record are simulated.
+const BEFORE_FAULT: Span = Span::secs(10);
 const MIN_SKIP: Span = Span::millis(500);
 /// One of this number of gaps simulates an empty checkpoint, which stands for the skipped ones.
 const GAPS_PER_EMPTY_CHECKPOINT: u64 = 32;
-/// Number of gaps that also simulate the empty checkpoints next to a record.
+/// Number of gaps that also simulate the empty checkpoints before and after a record.
 const FIRST_GAPS: u64 = 256;
 /// Checkpoints after the needed ones up to an empty one. The first can still remove files.
 const UNTIL_EMPTY: u64 = 2;
@@ -129,6 +131,14 @@ pub(crate) struct QuietTime {
     balancing_time: Span,
     /// Number of checkpoints after the last work from which on further ones change nothing.
     needed_checkpoints: u64,
+    /// That number if a later checkpoint completes before any fault.
+    without_restore: u64,
+    /// That number if a fault can make the job restore the last of them.
+    with_restore: u64,
+    /// Number of waits for a record that were long enough to be skipped.
+    waits: u64,
+    /// Whether a checkpoint has been measured that can stand for the skipped ones.
+    has_empty_checkpoint: bool,
     /// Number of skips that have left out checkpoints.
     gaps: u64,
     /// Time of the next checkpoint that an adaptive interval needs to follow the running time.
@@ -162,10 +172,16 @@ impl QuietTime {
         let file_timeouts = file_timeouts(scenario);
         // The next checkpoint drops committed transactions from the state, repeats a notification,
         // and commits a partition by its watermark.
-        let may_restore = !plan.faults.is_empty() || !plan.operations.is_empty();
-        let needs_next = may_restore || !plan.rare_events.is_empty() || !file_timeouts.is_empty();
-        let further =
-            if uses_older_checkpoints { scenario.checkpoint.retained } else { needs_next.into() };
+        let needs_next = !plan.operations.is_empty()
+            || !plan.rare_events.is_empty()
+            || !file_timeouts.is_empty();
+        let [without_restore, with_restore] = [false, !plan.faults.is_empty()].map(|may_restore| {
+            let further = match uses_older_checkpoints {
+                true => scenario.checkpoint.retained,
+                false => (needs_next || may_restore).into(),
+            };
+            scenario.checkpoints_per_record() + u64::from(further)
+        });
         let timeouts = [
             cluster.heartbeat_timeout * 2,
             network.keepalive + network.patience,
@@ -183,7 +199,11 @@ impl QuietTime {
             fetch_time: FETCH_TIME + latency * 4,
             reading_time: SLOW_FETCH_TIME + poll * 2,
             balancing_time: balancing * u64::from(cluster.scheduler == Scheduler::Load),
-            needed_checkpoints: scenario.checkpoints_per_record() + u64::from(further),
+            needed_checkpoints: with_restore,
+            without_restore,
+            with_restore,
+            waits: 0,
+            has_empty_checkpoint: false,
             gaps: 0,
             next_adaptation: scenario.checkpoint.adaptive.map_or(Instant::FAR, |_| Instant::ZERO),
             file_timeouts,
@@ -235,6 +255,7 @@ impl QuietTime {
             }
             self.next_arrival = next_arrival(cluster);
             self.waiting_since = now;
+            self.waits += u64::from(is_long_wait(now, now, self.next_arrival));
         }
         // The last record can be done before it arrives by a slower clock.
         let arrival = progress.complete_at.is_none().then_some(self.next_arrival);
@@ -259,7 +280,13 @@ impl QuietTime {
         let triggers = waiting.filter_map(|(fault, _)| may_fire_at(fault, active_at, cluster));
         let limit = triggers.fold(awaited.min(file_deadline).min(self.next_adaptation), Ord::min);
         let is_record_next =
-            arrival == Some(limit) && faults.next_due().is_none_or(|at| at > limit + MIN_GAP);
+            arrival == Some(limit) && faults.next_due().is_none_or(|at| at > limit + BEFORE_FAULT);
+        let superseded_at = arrival.map(|at| at + self.max_shift(&cluster.setup.scenario));
+        let is_superseded = superseded_at.is_some_and(|at| is_calm_until(at, cluster, faults));
+        self.needed_checkpoints = match is_superseded && self.is_long(cluster) {
+            true => self.without_restore,
+            false => self.with_restore,
+        };
         let empty_until =
             if is_record_next && self.is_long(cluster) { limit - self.fetch_time } else { now };
         Some(QuietPeriod {
@@ -277,7 +304,8 @@ impl QuietTime {
 
     /// Whether a job with barriers is past its [`FIRST_GAPS`].
     fn is_long(&self, cluster: &SimulatedCluster) -> bool {
-        self.gaps > FIRST_GAPS && cluster.setup.scenario.recovery == RecoveryMechanism::Checkpoints
+        self.waits.max(self.gaps) > FIRST_GAPS
+            && cluster.setup.scenario.recovery == RecoveryMechanism::Checkpoints
     }
 
     /// Makes checkpoints happen when a file or partition that has received rows can time out.
@@ -332,8 +360,10 @@ impl QuietTime {
         cluster: &'a SimulatedCluster,
     ) -> impl Iterator<Item = (PendingTimer, TimerRole)> + use<'a> {
         let (world, observer) = (&cluster.world, cluster.world.watcher());
-        let needed = self.needed_checkpoints
-            + UNTIL_EMPTY * u64::from(self.gaps.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT));
+        // `gaps` stands still while all waits are too short for the additional checkpoints.
+        let gap = if self.is_long(cluster) { self.waits.max(self.gaps) } else { self.gaps };
+        let measures = !self.has_empty_checkpoint || gap.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT);
+        let needed = self.needed_checkpoints + UNTIL_EMPTY * u64::from(measures);
         let mut unpublished = observer.protocols.transactions.unpublished();
         let are_checkpoints_empty = observer.activity.idle_checkpoints >= needed
             && !unpublished.any(|(task, generation, _)| {
@@ -359,6 +389,11 @@ impl QuietTime {
         if self.is_long(cluster) {
             cluster.world.watcher_mut().activity.track_snapshots();
         }
+        // Short gaps have room for only the first checkpoint that saves nothing new.
+        let empty_from = match self.is_long(cluster) {
+            true => self.without_restore + 1,
+            false => self.needed_checkpoints + UNTIL_EMPTY,
+        };
         let (now, SimulatedCluster { world, layout, .. }) = (cluster.world.now(), cluster);
         let mut skip = QuietSkip { length: end.since(now), checkpoint_delay: Span::ZERO };
         let (mut checkpoints, mut leader_delay) = (0, Span::ZERO);
@@ -395,8 +430,9 @@ impl QuietTime {
         }
         let observer = world.watcher_mut();
         observer.checkers.on_skip(skip);
-        if observer.activity.idle_checkpoints >= self.needed_checkpoints + UNTIL_EMPTY {
+        if observer.activity.idle_checkpoints >= empty_from {
             observer.metrics.on_empty_checkpoint();
+            self.has_empty_checkpoint = true;
         }
         self.gaps += u64::from(checkpoints > 0);
         observer.metrics.on_skip(now, skip, checkpoints);
@@ -449,6 +485,17 @@ fn next_arrival(cluster: &SimulatedCluster) -> Instant {
         }
     }
     first
+}
+
+/// Whether each fault is over, or begins after `until`. An armed fault can strike at any time.
+fn is_calm_until(until: Instant, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
+    let mut planned = cluster.setup.plan.faults.iter().zip(&faults.states);
+    !faults.has_permanent()
+        && faults.next_due().is_none_or(|at| at > until)
+        && planned.all(|(fault, state)| match state.resolved {
+            Some(_) => state.armed.is_empty(),
+            None => injection_time(fault).is_some_and(|at| at > until),
+        })
 }
 
 /// Whether a record that no source has read may have arrived.

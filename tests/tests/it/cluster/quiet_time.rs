@@ -107,10 +107,26 @@ fn a_long_run_simulates_no_empty_checkpoints_next_to_records() {
 }
 
 #[test]
-fn a_wait_of_ten_seconds_is_skipped_to_its_end() {
-    let words = |rate| WORDS.replace("17/h", rate).replace("= 8", "= 80");
-    assert_holds(&assert_skips_nothing_else(&words("293/h")));
-    assert!(setup_of(&words("361/h"), 1, true).run().quiet.is_empty());
+fn a_wait_of_two_seconds_is_skipped_to_its_end() {
+    let words = |rate| WORDS.replace("17/h", rate).replace("= 8", "= 200");
+    assert_holds(&assert_skips_nothing_else(&words("733/h")));
+    let [slower, faster] = ["1450/h", "1801/h"].map(|rate| setup_of(&words(rate), 1, true).run());
+    assert!(!slower.quiet.is_empty() && faster.quiet.is_empty());
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn records_that_are_seconds_apart_take_one_checkpoint_each_far_from_faults() {
+    let words = |count: &str| {
+        let words = WORDS.replace("17/h", "733/h").replace("= 8", count);
+        format!("{words}checkpoint.interval = '2s'\n{}", CRASH.replace("1000s", "2000s"))
+    };
+    let simulated = |run: &RunOutcome| run.checkpoints.completed - run.quiet.checkpoints;
+    let short = assert_skips_nothing_else(&words("= 600"));
+    assert_holds(&short);
+    let more = simulated(&setup_of(&words("= 800"), 1, true).run()) - simulated(&short);
+    // Without skips, these 200 records take 491.
+    assert!((200..240).contains(&more), "{more}");
 }
 
 #[test]
