@@ -107,7 +107,13 @@ impl ScriptArgs {
         }
         // With a configuration but no script, the release only says how to read the configuration.
         let mut sets_version = true;
-        if let Some(path) = &self.flink_config {
+        let is_folder = scenario
+            .is_some_and(|name| Path::new(name).is_dir() && files::project::is_project(name));
+        if let Some(path) = self.flink_config.as_ref().filter(|path| is_folder && path.is_file()) {
+            // It takes the place of the configurations in the folder.
+            let path = path.display().to_string();
+            settings.push(Override::new("project.config", path).with_origin("--flink-config"));
+        } else if let Some(path) = &self.flink_config {
             let script = scenario.filter(|name| files::names_script(name, settings));
             sets_version = script.is_some();
             let sets = |configured: &[Override]| {

@@ -172,6 +172,10 @@ impl Project {
         }
         script.notes.append(&mut sources.notes);
         sources.left_out.iter().for_each(|(path, reason)| script.leave_out(path, reason));
+        // A jar runs its programs.
+        for (path, reason) in sources.unread.iter().filter(|_| sources.jar.is_none()) {
+            script.leave_unread(path, reason);
+        }
         if let Some((path, job)) = &sources.manifest {
             if job.is_stateless {
                 script.mark(STATELESS_MARK, path);
@@ -298,7 +302,7 @@ impl Project {
             };
             if folder.is_empty() { names } else { format!("{names} in {folder}") }
         };
-        let JoinedScript { jobs, left_out, notes, .. } = &self.script;
+        let JoinedScript { jobs, left_out, foreign, notes, .. } = &self.script;
         let mut lines = match &jobs[..] {
             [only] if *only != self.name => vec![format!("the job is {only}")],
             [] | [_] => Vec::new(),
@@ -307,6 +311,9 @@ impl Project {
         let mut by_reason = BTreeMap::<&str, Vec<String>>::new();
         for (path, reason) in left_out {
             by_reason.entry(reason).or_default().push(path.clone());
+        }
+        if terminal.is_verbose() && !foreign.is_empty() {
+            by_reason.insert("SQL of another database", foreign.clone());
         }
         lines.extend(by_reason.iter().map(|(why, all)| format!("left out ({why}): {}", list(all))));
         let lines = lines.iter().chain(notes).map(|text| terminal.line("note", &printable(text)));

@@ -9,7 +9,7 @@
 //! * `linker` puts the statements in order.
 //! * `join` takes these steps.
 
-use stormglass_format::problem::source_map::LEFT_OUT_MARK;
+use stormglass_format::problem::source_map::{LEFT_OUT_MARK, UNREAD_MARK};
 
 use crate::regex;
 
@@ -53,6 +53,8 @@ pub struct JoinedScript {
     pub jobs: Vec<String>,
     /// The files that do not run, each with the reason.
     pub left_out: Vec<(String, &'static str)>,
+    /// The files of SQL for other systems, on which no verdict depends.
+    pub foreign: Vec<String>,
     pub notes: Vec<String>,
 }
 
@@ -61,6 +63,12 @@ impl JoinedScript {
     pub fn leave_out(&mut self, path: &str, reason: &'static str) {
         self.mark(LEFT_OUT_MARK, path);
         self.left_out.push((path.into(), reason));
+    }
+
+    /// Records that a file bears on the job, but is not understood. The job is then not judged.
+    pub fn leave_unread(&mut self, path: &str, reason: &'static str) {
+        self.mark(UNREAD_MARK, path);
+        self.leave_out(path, reason);
     }
 
     /// Appends a comment of the source map.

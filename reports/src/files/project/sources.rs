@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use stormglass_flink::project::content::FileContent;
+use stormglass_flink::project::content::{FileContent, calls_table_api};
 use stormglass_flink::project::dbt::DbtModels;
 use stormglass_flink::project::manifest::{
     ManifestJob, ManifestScript, config_map_scripts, session_cluster,
@@ -20,6 +20,8 @@ const DBT_PROJECT: &str = "dbt_project.yml";
 const BUILD_ROOTS: [&str; 5] = [".git", "Dockerfile", "pom.xml", "build.gradle", PROJECT_FILE];
 /// Endings of the files of a folder that are known by their content.
 const EXAMINED: [&str; 8] = ["sql", "fql", "flinksql", "hql", "ddl", "yaml", "yml", "flux"];
+/// Endings of the sources of programs, which can have SQL and settings.
+const PROGRAMS: [&str; 4] = ["py", "java", "scala", "kt"];
 
 #[derive(Debug, Default)]
 pub(super) struct ProjectSources {
@@ -33,6 +35,10 @@ pub(super) struct ProjectSources {
     pub(super) jar: Option<String>,
     pub(super) notes: Vec<String>,
     pub(super) left_out: Vec<(String, &'static str)>,
+    /// The files that bear on a script, but are not understood, each with the reason.
+    pub(super) unread: Vec<(String, &'static str)>,
+    /// The configurations in the named folders.
+    found_configs: Vec<String>,
 }
 
 /// Says what a file that is no job seems to be.
@@ -100,11 +106,44 @@ impl ProjectSources {
             sources.manifest = Some((path.clone(), job));
         }
         sources.add_cluster()?;
+        sources.choose_config();
         let mut left_out = std::mem::take(&mut sources.left_out);
-        left_out.retain(|(path, _)| sources.file.config.as_ref() != Some(path));
         let is_excluded = |sql: &mut SqlFile| is_within(&sql.path, &sources.file.exclude);
         left_out.extend(sources.sql.extract_if(.., is_excluded).map(|sql| (sql.path, "excluded")));
         Ok(ProjectSources { left_out, ..sources })
+    }
+
+    /// Takes the only configuration of the folders, unless the job has one from elsewhere.
+    fn choose_config(&mut self) {
+        let mut found = std::mem::take(&mut self.found_configs);
+        let chosen = self.file.config.as_slice();
+        found.retain(|path| !is_within(path, chosen));
+        if self.file.config.is_some() || self.manifest.is_some() {
+            let reason = "configuration; see --flink-config";
+            self.left_out.extend(found.into_iter().map(|path| (path, reason)));
+        } else if let [only] = &found[..] {
+            self.notes.push(format!("the configuration is {only}"));
+            self.file.config = found.pop();
+        } else {
+            let reason = "configurations; choose one with --flink-config";
+            self.unread.extend(found.into_iter().map(|path| (path, reason)));
+        }
+    }
+
+    /// Notes the programs among `paths` that pass SQL or settings to Flink.
+    fn add_programs(&mut self, folder: &str, paths: &[String]) -> Result<(), Diagnostic> {
+        let known = [&self.file.exclude[..], &self.file.functions].concat();
+        for path in paths.iter().filter(|path| has_ending(path, &PROGRAMS)) {
+            if is_within(path, &known) {
+                continue;
+            }
+            self.checkout.confine(Path::new(folder), path)?;
+            let source = std::fs::read(self.checkout.real(path));
+            if source.is_ok_and(|bytes| calls_table_api(&String::from_utf8_lossy(&bytes))) {
+                self.unread.push((path.clone(), "programs with SQL or settings"));
+            }
+        }
+        Ok(())
     }
 
     fn add(&mut self, path: &str, role: SqlRole) -> Result<(), Diagnostic> {
@@ -148,7 +187,10 @@ impl ProjectSources {
             let problem = Diagnostic::new(nested, "this is a project within the named folder");
             return Err(problem.help("name its own folder, or --exclude that"));
         }
-        let is_examined = |path: &str| EXAMINED.contains(&path.rsplit('.').next().unwrap_or(""));
+        if role == SqlRole::Named {
+            self.add_programs(folder, &paths)?;
+        }
+        let is_examined = |path: &str| has_ending(path, &EXAMINED);
         paths.retain(|it| is_script(it) || is_examined(it) && !is_within(it, &self.file.exclude));
         let mut taken = paths.iter().filter(|path| !is_within(path, &self.file.exclude));
         taken.try_for_each(|path| self.checkout.confine(Path::new(folder), path))?;
@@ -168,8 +210,7 @@ impl ProjectSources {
         manifests.retain(|it| self.checkout.read(it).is_ok_and(|it| it.contains("kind: Flink")));
         let clusters = Vec::from_iter(manifests.iter().flat_map(|it| self.clusters_of(it)));
         let jobs = Vec::from_iter(manifests.iter().filter(|it| !clusters.contains(it)).cloned());
-        let configs = all(FileContent::FlinkConfig).into_iter();
-        self.left_out.extend(configs.map(|path| (path, "configuration; see --flink-config")));
+        self.found_configs.extend(all(FileContent::FlinkConfig));
         if let [manifest] = &jobs[..] {
             match self.add_manifest(manifest) {
                 Ok(()) if self.jar.is_none() || sql.is_empty() => {
@@ -343,6 +384,10 @@ impl ProjectSources {
         }
         Ok(None)
     }
+}
+
+fn has_ending(path: &str, endings: &[&str]) -> bool {
+    path.rsplit_once('.').is_some_and(|(_, ending)| endings.contains(&ending))
 }
 
 pub(super) fn is_within(path: &str, folders: &[String]) -> bool {

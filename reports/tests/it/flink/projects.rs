@@ -103,18 +103,61 @@ fn files_that_do_not_run_limit_the_verdict_and_a_wrong_job_is_an_error() {
         ("job.sql", &*format!("{CLICKS}{COUNTS}SHOW JARS;\n{COUNT}QUIT;")),
         ("db/init.sql", "CREATE TABLE counts (id SERIAL PRIMARY KEY); GRANT ALL ON counts TO a;"),
         ("db/seed.sql", "INSERT INTO counts VALUES (1);"),
+        ("db/owner.sql", "CREATE DATABASE reports OWNER shop;"),
         ("peek.sql", "SELECT * FROM clicks;"),
     ];
     let folder = project("left-out", &files);
-    let said = ["without 3 files", "another database): db/init.sql, db/seed.sql", "peek.sql"];
-    shows(&folder, "run .", 0, &said);
-    shows(&folder, "check . --seeds 20", 0, &said);
+    for command in ["run .", "check . --seeds 20"] {
+        assert!(!shows(&folder, command, 0, &["without peek.sql"]).contains("db/"));
+    }
+    shows(&folder, "run . -v", 0, &["another database): init.sql, owner.sql, seed.sql in db/"]);
     for wrong in ["paeg, 1", "page, '1'::BIGINT"] {
         folder.write("wrong.sql", &format!("\nINSERT INTO counts SELECT {wrong} FROM clicks;"));
         shows(&folder, "run .", 64, &["wrong.sql:2:", "--exclude wrong.sql"]);
     }
-    shows(&folder, "run . --exclude wrong.sql", 0, &["without 4 files"]);
+    shows(&folder, "run . --exclude wrong.sql", 0, &["without 2 files"]);
     shows(&folder, "run . --exclude worng.sql", 64, &["does not exist"]);
+}
+
+#[test]
+fn a_misspelt_file_is_not_taken_for_that_of_another_database() {
+    let folder = project("misspelt", &[("job.sql", &format!("{CLICKS}{COUNTS}{COUNT}"))]);
+    for text in ["SET table.exec.state.ttl 1h;", "ALTER TABEL clicks ADD n INT;"] {
+        folder.write("more.sql", text);
+        shows(&folder, "run .", 64, &["more.sql:1:"]);
+    }
+}
+
+#[test]
+fn a_program_with_sql_keeps_the_job_from_being_judged_until_it_is_excluded() {
+    let launcher = "import org.apache.flink.table.api.*;\nenv.getConfig().set(key, \"2 min\");";
+    let files = [
+        ("job.sql", &*format!("{CLICKS}{COUNTS}{COUNT}")),
+        ("src/Launcher.java", launcher),
+        ("src/other.py", "import sqlite3\ndatabase.execute_sql('SELECT 1')"),
+    ];
+    let folder = project("programs", &files);
+    for command in ["run . --case a.json", "replay a.json", "check . --seeds 20"] {
+        shows(&folder, command, 2, &["`--exclude src/Launcher.java`"]);
+    }
+    assert!(!shows(&folder, "run . --exclude src/Launcher.java", 0, &[]).contains("other.py"));
+}
+
+#[test]
+fn a_folder_uses_its_only_configuration_and_asks_for_one_of_several() {
+    let files = [
+        ("job.sql", &*format!("{CLICKS}{COUNTS}{COUNT}")),
+        ("conf/flink-conf.yaml", "table.exec.state.ttl: 1 h"),
+    ];
+    let nested = [files[0], ("config.yaml", "table:\n  exec:\n    state:\n      ttl: 1 h")];
+    let said = ["the configuration is config.yaml", "checkpoints are off"];
+    shows(&project("nested-keys", &nested), "run .", 1, &said);
+    let folder = project("configurations", &files);
+    shows(&folder, "check . --seeds 40", 1, &["the configuration is conf/flink-conf.yaml", "ttl"]);
+    folder.write("local.yaml", "parallelism.default: 3\nexecution.checkpointing.interval: 3s");
+    shows(&folder, "run .", 2, &["choose one with --flink-config", "2 files have"]);
+    let chosen = ["parallelism.default = 3", "without conf/flink-conf.yaml"];
+    shows(&folder, "run . --flink-config ./local.yaml -v", 0, &chosen);
 }
 
 #[test]

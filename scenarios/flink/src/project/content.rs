@@ -19,6 +19,12 @@ pub enum FileContent {
     Unknown,
 }
 
+/// A key of Flink, flat or nested. `table` and `state` alone are common in other YAML.
+const FLINK_OPTION: &str = concat!(
+    r"(?m)^(?:jobmanager|taskmanager|execution|parallelism)[\w.-]*:|",
+    r"^(?:table|state)(?:\.[\w.-]+|:\s+(?:exec|optimizer|backend|checkpoints)[\w.-]*):",
+);
+
 /// The first pattern that a text has decides.
 const PATTERNS: [(FileContent, &str); 10] = [
     (FileContent::Binary, r"\x00"),
@@ -29,9 +35,21 @@ const PATTERNS: [(FileContent, &str); 10] = [
     (FileContent::DbtProject, r"(?m)^(?:profile|model-paths):"),
     (FileContent::ProjectFile, r#"(?m)^scripts\s*=\s*[\["']"#),
     (FileContent::Compose, r"(?m)^services:"),
-    (FileContent::FlinkConfig, r"(?m)^(?:jobmanager|taskmanager|execution|parallelism)[\w.-]*:"),
+    (FileContent::FlinkConfig, FLINK_OPTION),
     (FileContent::Program, r"(?m)\A#!|^(?:import|package) \w|^from [\w.]+ import "),
 ];
+
+/// Calls of Flink's Table API that take SQL or settings, in Java, Scala, Kotlin and Python.
+const TABLE_API: &str = concat!(
+    r"(?i)\.\s*(?:execute_?sql|sql_?query|sql_?update|add_?insert_?sql)\s*\(|",
+    r"\.\s*get_?config\b[\s()]*\.\s*(?:set|get_?configuration|add_?configuration)",
+);
+
+/// Whether the source of a program passes SQL or settings to Flink.
+pub fn calls_table_api(source: &str) -> bool {
+    (source.contains("org.apache.flink") || source.contains("pyflink"))
+        && regex(TABLE_API).is_match(source)
+}
 
 impl FileContent {
     pub fn of(text: &str) -> FileContent {

@@ -1,8 +1,10 @@
 //! Tells the jobs of a folder from its other SQL. In doubt a file is kept, and so gives an error.
 
+use std::collections::BTreeSet;
+
 use stormglass_sql_syntax::{Definition, ObjectKind, Statement};
 
-use super::outline::{FileStatement, Outline, StatementKind};
+use super::outline::{FileStatement, Outline, PartialName, StatementKind};
 use super::{JoinedScript, SqlRole, dbt, regex};
 
 /// Phrases that only Flink's SQL has.
@@ -26,7 +28,7 @@ pub(super) fn select(mut files: Vec<Outline>, script: &mut JoinedScript) -> Vec<
     }
     let mut is_foreign = foreign_files(&files).into_iter();
     for foreign in files.extract_if(.., |_| is_foreign.next() == Some(true)) {
-        script.leave_out(&foreign.file.path, "SQL of another database");
+        script.foreign.push(foreign.file.path);
     }
     if files.iter().any(|outline| outline.file.role != SqlRole::Catalog && computes(outline)) {
         for queries in files.iter_mut().filter(|it| is_found(it) && it.is_job() && !it.writes()) {
@@ -40,6 +42,25 @@ pub(super) fn select(mut files: Vec<Outline>, script: &mut JoinedScript) -> Vec<
 /// Whether a file writes other rows than literal ones.
 fn computes(outline: &Outline) -> bool {
     outline.statements.iter().any(|it| it.target.is_some() && !it.inserts_literals())
+}
+
+/// Whether a file can bear on no job: Flink parses none of its statements, none may be a misspelt
+/// query or setting, and none has a name that another file declares or needs.
+fn is_unrelated(at: usize, files: &[Outline]) -> bool {
+    let others = files[..at].iter().chain(&files[at + 1..]).flat_map(|file| &file.statements);
+    let names = others.flat_map(|statement| {
+        let needs = statement.needs.iter().filter(|_| statement.parsed.is_some());
+        needs.chain(statement.created()).map(PartialName::own)
+    });
+    let (names, setting) = (BTreeSet::from_iter(names), regex(r"(?i)\A\s*(?:RE)?SET\b"));
+    let file = &files[at];
+    let is_unknown = |statement: &FileStatement| {
+        let mut own = statement.needs.iter().chain(statement.created());
+        statement.parsed.is_none()
+            && !setting.is_match(&statement.text)
+            && !own.any(|name| names.contains(name.own()))
+    };
+    !file.is_job() && !file.statements.is_empty() && file.statements.iter().all(is_unknown)
 }
 
 /// Returns for each file whether it is meant for another database.
@@ -73,7 +94,8 @@ fn foreign_files(files: &[Outline]) -> Vec<bool> {
         let writes_abroad = inserts.all(|(table, insert)| {
             is_declared(table, true) && (insert.inserts_literals() || !is_declared(table, false))
         });
-        !is_certain[at] && !writes_for_flink && (by_dialect[at] || file.writes() && writes_abroad)
+        let is_abroad = by_dialect[at] || file.writes() && writes_abroad || is_unrelated(at, files);
+        !is_certain[at] && !writes_for_flink && is_abroad
     };
     files.iter().enumerate().map(judge).collect()
 }

@@ -10,6 +10,8 @@ use crate::problem::{Diagnostic, SourceLocation};
 pub const LINE_MARK: &str = "--#line ";
 /// Precedes the name of a file of the project that is no part of the script.
 pub const LEFT_OUT_MARK: &str = "--#left-out ";
+/// Precedes the name of a file of the project that bears on the job, but is not understood.
+pub const UNREAD_MARK: &str = "--#unread ";
 /// Precedes the name of a manifest that starts each new version of the job without its state.
 pub const STATELESS_MARK: &str = "--#stateless ";
 
@@ -68,6 +70,7 @@ pub fn marked<'a>(text: &'a str, mark: &str) -> Vec<&'a str> {
 
 /// Returns the comments that concern the whole project, each after a line break.
 pub(crate) fn project_marks(text: &str) -> String {
-    let is_mark = |line: &&str| line.starts_with(LEFT_OUT_MARK) || line.starts_with(STATELESS_MARK);
+    let marks = [LEFT_OUT_MARK, UNREAD_MARK, STATELESS_MARK];
+    let is_mark = |line: &&str| marks.iter().any(|mark| line.starts_with(mark));
     text.lines().filter(is_mark).flat_map(|line| ["\n", line]).collect()
 }

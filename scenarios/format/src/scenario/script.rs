@@ -20,7 +20,7 @@ use stormglass_sql_plan::{
 use super::document::{add_script, parse_shipped};
 use super::topology::jar::is_jar;
 use crate::problem::Diagnostic;
-use crate::problem::source_map::{LEFT_OUT_MARK, STATELESS_MARK, ScriptPlace, marked};
+use crate::problem::source_map::{LEFT_OUT_MARK, STATELESS_MARK, ScriptPlace, UNREAD_MARK, marked};
 
 /// Default number of generated rows per table.
 pub(super) const GENERATED_ROWS: u64 = 200;
@@ -180,6 +180,20 @@ impl ScenarioScript {
             [only] => Some(format!("without {only}")),
             ref all => Some(format!("without {} files of the project", all.len())),
         }
+    }
+
+    /// Returns the sentence on the files of its project that keep it from being judged.
+    pub fn unread_reason(&self) -> Option<String> {
+        let files = marked(&self.text, UNREAD_MARK);
+        let (first, all) = (files.first()?, files.join(","));
+        let (subject, them) = match files.len() {
+            1 => (format!("{first} has"), "it"),
+            count => (format!("{count} files have"), "them"),
+        };
+        Some(format!(
+            "{subject} SQL or settings of Flink that are not read; `--exclude {all}` judges the \
+             job without {them}"
+        ))
     }
 
     /// Returns its manifest, if that starts each new version without the state of the old one.

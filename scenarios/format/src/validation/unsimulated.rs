@@ -99,6 +99,9 @@ impl Scenario {
     /// Returns the sentence that says why the job is not judged, if Flink would run another
     /// job or none, and that is not allowed.
     pub fn unsimulated_reason(&self) -> Option<String> {
+        if let Some(reason) = self.origin.script().and_then(ScenarioScript::unread_reason) {
+            return Some(reason);
+        }
         let mut inputs = self.unsimulated();
         inputs.retain(|input| !self.allows(&input.name));
         if inputs.is_empty() {
