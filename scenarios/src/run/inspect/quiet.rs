@@ -131,9 +131,9 @@ pub(crate) struct QuietTime {
     balancing_time: Span,
     /// Number of checkpoints after the last work from which on further ones change nothing.
     needed_checkpoints: u64,
-    /// That number if a later checkpoint completes before any fault.
+    /// Checkpoints needed after the last work if a later one completes before any fault.
     without_restore: u64,
-    /// That number if a fault can make the job restore the last of them.
+    /// Checkpoints needed after the last work if a fault can make the job restore the last one.
     with_restore: u64,
     /// Number of waits for a record that were long enough to be skipped.
     waits: u64,
