@@ -20,6 +20,7 @@ import tempfile
 from pathlib import Path
 
 HOST = Path(__file__).resolve().parents[2] / "engine/flink-host"
+JVM = HOST.parent / "jvm"
 RECORDS = 1000
 BUFFER_TIMEOUT = "100ms"  # As in the mini cluster, and in most seeds of `campaign job.jar`.
 PR_SET_CHILD_SUBREAPER = 36
@@ -38,8 +39,10 @@ def jdk_tool(name):
 def compile_driver(flink, folder):
     """Writes `host.jar`, with the host and `MiniCluster.java`."""
     sources = [*HOST.glob("java/**/*.java"), HOST / "tests/java/MiniCluster.java"]
+    sources += JVM.glob("java/stormglass/jvm/*.java")
+    libraries = f"{flink}/lib/*:{JVM}/vendor/*"
     for tool, *arguments in (
-        ["javac", "-proc:none", "-nowarn", "-d", "classes", "-cp", f"{flink}/lib/*", *sources],
+        ["javac", "-proc:none", "-nowarn", "-d", "classes", "-cp", libraries, *sources],
         ["jar", "cfm", "host.jar", HOST / "java/MANIFEST.MF", "-C", "classes", "."],
     ):
         command = [jdk_tool(tool), "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", *arguments]
@@ -49,7 +52,8 @@ def compile_driver(flink, folder):
 def start_driver(mode, flink, folder):
     agent = [f"-javaagent:{folder}/host.jar"] if mode == "record" else []
     command = [jdk_tool("java"), f"@{HOST}/java/jvm.options", *agent]
-    command += ["-cp", f"{folder}/host.jar:{flink}/lib/*", "stormglass.connectors.MiniCluster"]
+    command += ["-cp", f"{folder}/host.jar:{flink}/lib/*:{JVM}/vendor/*"]
+    command += ["stormglass.connectors.MiniCluster"]
     return subprocess.Popen([*command, mode], cwd=tempfile.mkdtemp(dir=folder), text=True,
                             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 

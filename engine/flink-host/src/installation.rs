@@ -6,9 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{env, fs};
 
-use crate::host_jar::HostJar;
-use crate::jdk::Jdk;
-use crate::tools::{self, word};
+use stormglass_jvm::embedded;
+use stormglass_jvm::host_jar::{EmbeddedFile, HostJar, HostSources};
+use stormglass_jvm::jdk::Jdk;
+use stormglass_jvm::tools::{self, word};
+
+const HOST: &[EmbeddedFile] = include!(concat!(env!("OUT_DIR"), "/java_files.rs"));
 
 const TESTED: &str = "1.20 and 2.3";
 const REMEDY: &str = "name the folder of Flink with --flink DIR or FLINK_HOME, or run `pip install \
@@ -45,7 +48,8 @@ impl FlinkInstallation {
         }
         let libraries = Libraries::find(given).map_err(|why| format!("{why}; {REMEDY}"))?;
         let Libraries { home, version, jars } = libraries;
-        let host = HostJar::prepare(Jdk::find()?, jars.join(":")).map_err(|error| {
+        let sources = HostSources { files: HOST, options: &[], libraries: jars };
+        let host = HostJar::prepare(Jdk::find()?, sources).map_err(|error| {
             format!(
                 "the host for Java jobs, which is tested with Flink {TESTED}, cannot be compiled \
                  for Flink {version} in {}: {error}",

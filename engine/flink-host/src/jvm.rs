@@ -137,6 +137,8 @@ impl Jvm {
     fn start(flink: &Arc<FlinkInstallation>, timeout: Span) -> io::Result<Jvm> {
         let folder = TempDir::with_prefix_in("jvm-", temporary_folder()?)?;
         let mut command = flink.host.command();
+        command.push(format!("--class-path={}", flink.host.class_path()));
+        command.push("stormglass.host.Main".into());
         command.push(timeout.as_millis().to_string());
         Ok(Jvm {
             process: ChildProcess::start(&command, &BTreeMap::new(), folder.path(), FRAMING)?,

@@ -5,8 +5,7 @@
 //! faults and the checkpoint store.
 //!
 //! * [`graph`] describes a job, and [`protocol`] has the requests to the JVM and its answers.
-//! * [`installation`] finds Flink, `jdk` finds Java, and `host_jar` compiles the sources with both.
-//!   `tools` runs the programs for this.
+//! * [`installation`] finds Flink, and compiles the sources with it.
 //! * [`jvm`] has the child processes, and [`job`] the jobs that they load.
 //! * [`chain`] makes a topology of a job. [`cluster`] answers its tasks, with the records of
 //!   `input`, and a [`session`] keeps their calls.
@@ -19,13 +18,10 @@ pub mod chain;
 pub mod cluster;
 pub mod diagnosis;
 pub mod graph;
-mod host_jar;
 mod input;
 pub mod installation;
-mod jdk;
 pub mod job;
 pub mod jvm;
 pub mod local_run;
 pub mod protocol;
 pub mod session;
-mod tools;

@@ -1,6 +1,7 @@
 package stormglass.sandbox;
 
 import java.lang.instrument.Instrumentation;
+import stormglass.jvm.Patches;
 
 /** Installs the sandbox before the host starts. */
 public final class Agent {
@@ -24,5 +25,6 @@ public final class Agent {
         patches.before("org.apache.flink.runtime.state.heap.CopyOnWriteStateMap",
                 "<init>\\(I", call -> call[1] = INITIAL_BUCKETS);
         patches.apply(instrumentation);
+        instrumentation.addTransformer(new Bytecode(patches), true);
     }
 }

@@ -1,22 +1,23 @@
 package stormglass.sandbox;
 
-import java.nio.ByteBuffer;
+import java.lang.instrument.ClassFileTransformer;
+import java.security.ProtectionDomain;
 import java.util.Set;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.ClassReader;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.ClassWriter;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Handle;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Opcodes;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Type;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.AbstractInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.ClassNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.FieldInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.InsnList;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.InvokeDynamicInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.MethodInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.MethodNode;
+import org.objectweb.asm.Handle;
+import org.objectweb.asm.Opcodes;
+import org.objectweb.asm.Type;
+import org.objectweb.asm.tree.AbstractInsnNode;
+import org.objectweb.asm.tree.ClassNode;
+import org.objectweb.asm.tree.FieldInsnNode;
+import org.objectweb.asm.tree.InsnList;
+import org.objectweb.asm.tree.InvokeDynamicInsnNode;
+import org.objectweb.asm.tree.MethodInsnNode;
+import org.objectweb.asm.tree.MethodNode;
+import stormglass.jvm.ClassFiles;
+import stormglass.jvm.Patches;
 
 /** Redirects the calls that cannot be patched in the JDK, since they are native there. */
-final class Bytecode {
+final class Bytecode implements ClassFileTransformer {
     private static final String TIME = "stormglass/sandbox/Time";
     private static final Set<String> TIMED = Set.of(
             "java/lang/System.currentTimeMillis", "java/lang/System.nanoTime",
@@ -29,35 +30,38 @@ final class Bytecode {
     private static final String FOR_NAME =
             "java/lang/Class.forName(Ljava/lang/String;)Ljava/lang/Class;";
     private static final String NOW = "java/time/Instant.now()Ljava/time/Instant;";
-    private static final int OFFSET_OF_VERSION = 4;
 
-    /** Also reads classes that are newer than Flink's copy of ASM. */
-    static ClassNode read(byte[] code) {
-        ByteBuffer older = ByteBuffer.wrap(code.clone()).putInt(OFFSET_OF_VERSION, Opcodes.V17);
-        ClassNode type = new ClassNode();
-        new ClassReader(older.array()).accept(type, 0);
-        type.version = ByteBuffer.wrap(code).getInt(OFFSET_OF_VERSION);
-        return type;
+    private final Patches patches;
+
+    Bytecode(Patches patches) {
+        this.patches = patches;
     }
 
-    static byte[] write(ClassNode type) {
-        ClassWriter writer = new ClassWriter(ClassWriter.COMPUTE_MAXS);
-        type.accept(writer);
-        return writer.toByteArray();
+    @Override
+    public byte[] transform(
+            ClassLoader loader, String path, Class<?> old, ProtectionDomain domain, byte[] code) {
+        String name = path == null ? "" : path.replace('/', '.');
+        if (loader == null || patches.covers(name)) {
+            return null;
+        }
+        if (loader == ClassLoader.getSystemClassLoader()) {
+            return Packages.TIMED_IN_FLINK.contain(name) ? ofFlink(code) : null;
+        }
+        return JobCode.holdsGeneratedCode(loader) ? ofJob(code) : null;
     }
 
     /** With the virtual clock. */
     static byte[] ofFlink(byte[] code) {
-        ClassNode type = read(code);
+        ClassNode type = ClassFiles.read(code);
         for (MethodNode method : type.methods) {
             redirectTime(method, TIME + "$Unnoticed");
         }
-        return write(type);
+        return ClassFiles.write(type);
     }
 
     /** With the virtual clock, and with reports of influences. */
     static byte[] ofJob(byte[] code) {
-        ClassNode type = read(code);
+        ClassNode type = ClassFiles.read(code);
         boolean isShared = Packages.SHARED.contain(type.name.replace('/', '.'));
         for (MethodNode method : type.methods) {
             redirectTime(method, isShared ? TIME + "$Shared" : TIME);
@@ -70,7 +74,7 @@ final class Bytecode {
                 }
             }
         }
-        return write(type);
+        return ClassFiles.write(type);
     }
 
     private static void redirectTime(MethodNode method, String clock) {

@@ -17,15 +17,16 @@ import java.util.TreeSet;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Handle;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Opcodes;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Type;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.AbstractInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.ClassNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.FieldInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.InvokeDynamicInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.MethodInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.MethodNode;
+import org.objectweb.asm.Handle;
+import org.objectweb.asm.Opcodes;
+import org.objectweb.asm.Type;
+import org.objectweb.asm.tree.AbstractInsnNode;
+import org.objectweb.asm.tree.ClassNode;
+import org.objectweb.asm.tree.FieldInsnNode;
+import org.objectweb.asm.tree.InvokeDynamicInsnNode;
+import org.objectweb.asm.tree.MethodInsnNode;
+import org.objectweb.asm.tree.MethodNode;
+import stormglass.jvm.ClassFiles;
 
 /** Finds static fields and requests for state in the user's classes. */
 public final class CodeScan {
@@ -200,7 +201,8 @@ public final class CodeScan {
                 : loader.job.jars.code(name);
         List<ClassNode> types = new ArrayList<>();
         if (code != null) {
-            ClassNode type = classes.computeIfAbsent(owner, absent -> Bytecode.read(code.bytes()));
+            ClassNode type =
+                    classes.computeIfAbsent(owner, absent -> ClassFiles.read(code.bytes()));
             types.add(type);
             type.interfaces.forEach(parent -> types.addAll(withSupertypes(parent)));
             types.addAll(withSupertypes(type.superName));

@@ -3,11 +3,12 @@ package stormglass.sandbox;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.UnknownHostException;
-import java.util.List;
 import java.util.stream.Stream;
+import stormglass.jvm.AccessGuard;
+import stormglass.jvm.Patches;
 
 /** Keeps the job from the network, from other processes, and from ending the JVM. */
-final class Guard {
+final class Guard extends AccessGuard {
     /** A name is looked up before its port is used, but the remedy needs both. */
     private static final ThreadLocal<Address> LAST_NAMED = new ThreadLocal<>();
 
@@ -34,49 +35,14 @@ final class Guard {
     }
 
     static void install(Patches patches) {
-        installSockets(patches);
+        new Guard().guard(patches);
         installNames(patches);
-        patches.before("java.lang.ProcessImpl", "start", call -> {
-            if (isInJob()) {
-                throw forbid("starts the program `" + ((String[]) call[1])[0] + "`",
-                        "a job may start no process", "leave the call out");
-            }
-        });
         patches.before("java.lang.Runtime", "(exit|halt)\\(", call -> {
             if (isInJob()) {
                 throw forbid("calls System.exit(" + call[1] + ")", "a job may not end its JVM",
                         "check its arguments (after `--`), or leave the call out");
             }
         });
-    }
-
-    private static void installSockets(Patches patches) {
-        String toAddress = "\\(Ljava/net/ProtocolFamily;.*InetAddress;I\\)";
-        patches.before("sun.nio.ch.Net", "connect" + toAddress, call ->
-                check("connects to", new InetSocketAddress((InetAddress) call[3], (int) call[4])));
-        patches.before("sun.nio.ch.Net", "bind" + toAddress, call -> {
-            if ((int) call[4] != 0) {
-                check("listens on", new InetSocketAddress((InetAddress) call[3], (int) call[4]));
-            }
-        });
-        for (String server : List.of("java.net.ServerSocket", "sun.nio.ch.ServerSocketChannelImpl",
-                "sun.nio.ch.AsynchronousServerSocketChannelImpl")) {
-            patches.before(server, "bind\\(.*;I\\)", call -> check("listens on",
-                    call[1] instanceof InetSocketAddress local ? local : new InetSocketAddress(0)));
-        }
-        patches.before("sun.nio.ch.DatagramChannelImpl", "send\\(Ljava/io/FileDescriptor",
-                call -> check("sends a datagram to", (InetSocketAddress) call[3]));
-        patches.before("sun.nio.ch.UnixDomainSockets", "connect\\(.*Path;\\)",
-                call -> RunFolder.change(RunFolder.Deed.OPENS, call[2]));
-        // Netty's native sockets are not guarded. It falls back to the JDK's, even if it is shaded.
-        patches.before("java.lang.Runtime", "load(Library)?0", call -> {
-            if (String.valueOf(call[2]).contains("netty_transport_native")) {
-                throw new UnsatisfiedLinkError("Stormglass loads no native transport of Netty");
-            }
-        });
-        int echoPort = 7;
-        patches.before("java.net.InetAddress", "isReachable",
-                call -> check("pings", new InetSocketAddress((InetAddress) call[0], echoPort)));
     }
 
     private static void installNames(Patches patches) {
@@ -90,7 +56,36 @@ final class Guard {
         patches.before(names, "getAllByName0", call -> checkLookup((String) call[1]));
     }
 
-    private static void check(String deed, InetSocketAddress target) {
+    @Override
+    protected void checkProgram(String program) {
+        if (isInJob()) {
+            throw forbid("starts the program `" + program + "`", "a job may start no process",
+                    "leave the call out");
+        }
+    }
+
+    @Override
+    protected Object locate(Object name) {
+        return RunFolder.locate(name);
+    }
+
+    @Override
+    protected Object change(Deed deed, Object name) {
+        return RunFolder.change(deed, name);
+    }
+
+    @Override
+    protected void makeFolder(Object name) {
+        RunFolder.makeFolder(name);
+    }
+
+    @Override
+    protected void rename(Object from, Object to) {
+        RunFolder.rename(from, to);
+    }
+
+    @Override
+    protected void checkAddress(String deed, InetSocketAddress target) {
         if (allowed().noneMatch(address -> address.covers(target))) {
             throw forbidAddress(deed, target.getHostString() + ":" + target.getPort());
         }

@@ -20,6 +20,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import java.util.zip.ZipEntry;
 import java.util.zip.ZipFile;
+import stormglass.jvm.ClassFiles;
 
 /** The job's class path. It loads the shared libraries, and keeps the code of all other classes. */
 final class Jars extends URLClassLoader {
@@ -89,7 +90,7 @@ final class Jars extends URLClassLoader {
             return new Code(Packages.CLIENTS.contain(name) ? bytes : Bytecode.ofJob(bytes),
                     new ProtectionDomain(new CodeSource(origin, (CodeSigner[]) null), null),
                     !Packages.SHARED.contain(name)
-                            && CodeScan.hasOnlyConstants(Bytecode.read(bytes)));
+                            && CodeScan.hasOnlyConstants(ClassFiles.read(bytes)));
         } catch (IOException failure) {
             throw new UncheckedIOException(failure);
         }

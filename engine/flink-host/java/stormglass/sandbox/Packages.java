@@ -80,7 +80,7 @@ enum Packages {
     GO_BETWEENS("""
             java.lang. java.util. java.time. java.math. java.io. java.nio.file. sun.util.
             java.security.SecureRandom jdk.internal.util. jdk.internal.reflect. jdk.internal.vm.
-            stormglass.sandbox.""");
+            stormglass.sandbox. stormglass.jvm.""");
 
     private final String[] starts;
 

@@ -1,16 +1,14 @@
 package stormglass.sandbox;
 
-import java.lang.reflect.Field;
 import java.security.SecureRandom;
 import java.util.HashMap;
 import java.util.HashSet;
-import java.util.List;
 import java.util.Map;
-import java.util.Random;
 import java.util.SplittableRandom;
-import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import stormglass.jvm.Patches;
+import stormglass.jvm.Unseeded;
 import stormglass.sandbox.Sandbox.Request;
 
 /**
@@ -18,10 +16,6 @@ import stormglass.sandbox.Sandbox.Request;
  * request's seed, so that a restored task draws the same as one that has lived on.
  */
 final class Randomness {
-    /** The state that marks a generator as unseeded. It also survives serialization. */
-    private static final long UNSEEDED = 0x5701_26A5_5EEDL;
-    private static final Field STATE = Reflection.field(Random.class, "seed");
-    private static final Field GAMMA = Reflection.field(SplittableRandom.class, "gamma");
     private static final AtomicLong UNREPEATED = new AtomicLong(System.nanoTime());
     private static final long GOLDEN_RATIO = 0x9E37_79B9_7F4A_7C15L;
 
@@ -31,29 +25,15 @@ final class Randomness {
     /** Each has its own stream, so that lazy work elsewhere does not shift it. */
     record Site(String operator, String caller) {}
 
-    static void install(Patches patches) {
-        installRandom(patches);
+    static void install(Patches patches) throws ReflectiveOperationException {
+        Unseeded.install(patches, Randomness::draw, Time::wasJustRead);
         installHashTables(patches);
-        patches.instead("java.util.concurrent.ThreadLocalRandom", "nextSeed", call -> draw());
         patches.instead("java.security.SecureRandom", "nextBytes", Randomness::fill);
-        patches.filter("java.util.SplittableRandom", "getAndAdd", real -> UNSEEDED);
-        Object unseededGamma = Reflection.call(SplittableRandom.class, null, "mixGamma",
-                UNSEEDED + GOLDEN_RATIO);
-        patches.instead("java.util.SplittableRandom", "nextSeed",
-                call -> unseededGamma.equals(Reflection.get(GAMMA, call[0])) ? draw() : null);
         patches.instead("java.lang.Enum", "hashCode", call -> hash((Enum<?>) call[0]));
         // Flink's datagen draws from it. Its seed is the sum of these two.
         String generator = "org.apache.commons.math3.random.RandomDataGenerator";
         patches.filter(generator, "currentTimeMillis", real -> draw());
         patches.filter(generator, "identityHashCode", real -> 0);
-        // The order of Set.of and Map.of.
-        String collections = "java.util.ImmutableCollections$";
-        for (String iterator : List.of("SetN$SetNIterator", "MapN$MapNIterator")) {
-            patches.filter(collections + iterator, "SALT32L", real -> 0L);
-            patches.filter(collections + iterator, "REVERSE", real -> false);
-        }
-        patches.filter(collections + "Set12", "REVERSE", real -> false);
-        patches.filter(collections + "Set12$1", "REVERSE", real -> false);
     }
 
     /**
@@ -75,27 +55,6 @@ final class Randomness {
         }
         Sandbox.used(Influence.MAP_ORDER);
         return type == HashMap.class ? new HashMap<>() : new HashSet<>();
-    }
-
-    private static void installRandom(Patches patches) {
-        String random = "java.util.Random";
-        patches.filter(random, "seedUniquifier\\(", real -> UNSEEDED);
-        patches.filter(random, "nanoTime", real -> 0L);
-        patches.instead(random, "initialScramble", call ->
-                (long) call[1] == UNSEEDED || Time.wasJustRead((long) call[1]) ? UNSEEDED : null);
-        patches.instead(random, "next\\(", call ->
-                isUnseeded(call[0]) ? (int) (draw() >>> (Long.SIZE - (int) call[1])) : null);
-        // The real one keeps every second number for later.
-        patches.instead(random, "nextGaussian\\(\\)", call ->
-                isUnseeded(call[0]) ? new Random(((Random) call[0]).nextLong()).nextGaussian()
-                        : null);
-    }
-
-    static boolean isUnseeded(Object generator) {
-        return generator instanceof ThreadLocalRandom || generator instanceof SecureRandom
-                || generator instanceof Random
-                        && Reflection.get(STATE, generator) instanceof AtomicLong state
-                        && state.get() == UNSEEDED;
     }
 
     /** Most enums of the JDK keep their hash: they were in hash tables before the agent ran. */

@@ -17,6 +17,8 @@ import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.flink.core.fs.local.LocalFileSystem;
 import org.apache.flink.util.FileUtils;
+import stormglass.jvm.AccessGuard.Deed;
+import stormglass.jvm.Patches;
 
 /**
  * The files of the job. It writes in the JVM's working folder. What it does not find there, it
@@ -26,10 +28,6 @@ public final class RunFolder {
     private static final Path ROOT = Path.of("").toAbsolutePath();
     static final Path HOST = ROOT.resolve(".host");
     private static final Path NULL_DEVICE = Path.of("/dev/null");
-    /** O_WRONLY and O_RDWR of the system. */
-    private static final int WRITING_FLAGS = 3;
-    /** O_RDWR of RandomAccessFile. */
-    private static final int WRITING_MODE = 2;
 
     /** What the session has written or deleted, each with the last operator that did so. */
     private static final Map<Path, Optional<Operator>> CHANGED = new ConcurrentHashMap<>();
@@ -42,8 +40,6 @@ public final class RunFolder {
     /** `name` is the same in all processes. */
     public record Written(String name, Path file, Operator writer, boolean isCommitted) {}
 
-    enum Deed { WRITES, CREATES, DELETES, RENAMES, OPENS }
-
     private interface Access<T> {
         T run() throws IOException;
     }
@@ -51,8 +47,6 @@ public final class RunFolder {
     static void install(Patches patches) throws IOException {
         Files.createDirectories(HOST);
         System.setProperty("java.io.tmpdir", ROOT.toString());
-        installIo(patches);
-        installNio(patches);
         installRemote(patches);
         patches.instead("org.apache.flink.configuration.ConfigurationUtils",
                 "parseTempDirectories", call -> new String[] {HOST.toString()});
@@ -77,38 +71,6 @@ public final class RunFolder {
 
     private static boolean isRemote(URI file) {
         return file.getScheme() != null && !file.getScheme().equals("file");
-    }
-
-    private static void installIo(Patches patches) {
-        String file = "java.io.File";
-        patches.before(file,
-                "(exists|isFile|isDirectory|canRead|length|lastModified|normalizedList)\\(",
-                call -> call[0] = locate(call[0]));
-        patches.before(file, "createNewFile|set(LastModified|Read|Writable|Executable)",
-                call -> change(Deed.WRITES, call[0]));
-        patches.before(file, "delete", call -> change(Deed.DELETES, call[0]));
-        patches.before(file, "mkdir\\(", call -> makeFolder(call[0]));
-        patches.before(file, "renameTo", call -> rename(call[0], call[1]));
-        patches.filter(file, "generateFile", temporary -> change(Deed.WRITES, temporary));
-        patches.before("java.io.FileInputStream", "open\\(", call -> call[1] = locate(call[1]));
-        patches.before("java.io.FileOutputStream", "open\\(", call -> change(Deed.WRITES, call[1]));
-        patches.before("java.io.RandomAccessFile", "open\\(", call -> open(call, WRITING_MODE));
-    }
-
-    private static void installNio(Patches patches) {
-        String system = "sun.nio.fs.UnixNativeDispatcher";
-        patches.before(system, "(l?stat2?|access|exists|opendir|realpath)\\(",
-                call -> call[1] = locate(call[1]));
-        patches.before(system, "open\\(", call -> open(call, WRITING_FLAGS));
-        patches.before(system, "(unlink|rmdir)\\(", call -> change(Deed.DELETES, call[1]));
-        patches.before(system, "(mknod|chmod|l?chown)\\(", call -> change(Deed.WRITES, call[1]));
-        patches.before(system, "(symlink|fchmodat)\\(", call -> change(Deed.WRITES, call[2]));
-        patches.before(system, "mkdir\\(", call -> makeFolder(call[1]));
-        patches.before(system, "(rename|link)\\(", call -> rename(call[1], call[2]));
-        // A SecureDirectoryStream would delete without a path.
-        patches.instead(system, "openatSupported", call -> false);
-        patches.before("sun.nio.fs.UnixFileSystemProvider", "copy\\(",
-                call -> change(Deed.WRITES, call[2]));
     }
 
     /** The files that operators have written in this session and that still exist, by name. */
@@ -142,19 +104,14 @@ public final class RunFolder {
         clear();
     }
 
-    private static void open(Object[] call, int writingBits) {
-        boolean onlyReads = ((int) call[2] & writingBits) == 0;
-        call[1] = onlyReads ? locate(call[1]) : change(Deed.WRITES, call[1]);
-    }
-
-    private static void makeFolder(Object name) {
+    static void makeFolder(Object name) {
         Path path = guardedPath(name);
         if (path != null && !unguarded(() -> Files.isDirectory(path))) {
             change(Deed.CREATES, name);
         }
     }
 
-    private static void rename(Object from, Object to) {
+    static void rename(Object from, Object to) {
         change(Deed.RENAMES, from);
         change(Deed.WRITES, to);
         Path source = guardedPath(from);
@@ -173,7 +130,7 @@ public final class RunFolder {
     }
 
     /** The String, File or Path that is read for this one. */
-    private static Object locate(Object name) {
+    static Object locate(Object name) {
         Path path = guardedPath(name);
         if (path == null || !path.startsWith(ROOT)) {
             return name;

@@ -12,6 +12,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.ForkJoinWorkerThread;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import stormglass.jvm.Patches;
 import stormglass.sandbox.Sandbox.Request;
 
 /** Forbids threads in tasks, and ends those that were permitted when their session ends. */

@@ -5,6 +5,7 @@ import java.time.Instant;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
+import stormglass.jvm.Patches;
 
 /** The virtual clock. Rewritten classes call it in the place of System and Thread. */
 public class Time {

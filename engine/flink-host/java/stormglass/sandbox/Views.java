@@ -47,6 +47,7 @@ import org.apache.flink.table.types.logical.IntType;
 import org.apache.flink.table.types.logical.LogicalType;
 import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.types.Row;
+import stormglass.jvm.Unseeded;
 
 /** What stands for an object whose fields are caches or encodings, and not its value. */
 final class Views {
@@ -85,7 +86,7 @@ final class Views {
         add(AtomicReference.class, AtomicReference::get);
         add(AtomicBoolean.class, AtomicBoolean::get);
         add(Map.Entry.class, entry -> Arrays.asList(entry.getKey(), entry.getValue()));
-        add(Random.class, random -> Randomness.isUnseeded(random) ? "(unseeded)" : random);
+        add(Random.class, random -> Unseeded.is(random) ? "(unseeded)" : random);
         add(Tuple.class, Views::tuple);
         add(Row.class, Views::row);
         add(DecimalData.class, DecimalData::toBigDecimal);

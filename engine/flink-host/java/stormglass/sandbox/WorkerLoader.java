@@ -6,6 +6,7 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
+import stormglass.jvm.Patches;
 
 /** One process's copy of the job's classes, with its own static fields. Child first, as Flink's. */
 final class WorkerLoader extends ClassLoader {

@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 use crate::program::{Folder, ProgramOutput};
 
 const JOBS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/flink-host/tests/java");
+const JVM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/jvm");
 const HOST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/flink-host");
 const QUICK_START: &str = "-J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC";
 
@@ -78,7 +79,9 @@ impl Project {
     pub(super) fn check_sandbox(&self) -> ProgramOutput {
         let libraries = format!("{}/lib/*", self.flink);
         let sources = format!("'{HOST}'/java/stormglass/sandbox/* '{HOST}'/tests/sandbox/*");
-        let sources = format!("{sources} -sourcepath '{HOST}/java' '{JOBS}/MiniCluster.java'");
+        let sources = format!("{sources} -sourcepath '{HOST}/java:{JVM}/java'");
+        let sources = format!("{sources} '{JOBS}/MiniCluster.java'");
+        let libraries = format!("{libraries}:{JVM}/vendor/*");
         self.build("javac", &format!("-proc:none -d classes -cp '{libraries}' {sources}"));
         self.build("jar", &format!("cfm host.jar '{HOST}/java/MANIFEST.MF' -C classes ."));
         self.folder.shell(&format!(

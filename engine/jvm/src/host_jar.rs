@@ -1,4 +1,4 @@
-//! The Java part of the host: embedded as sources, and compiled at first use into a cache.
+//! The Java part of a host: embedded as sources, and compiled at first use into a cache.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "the cache is real")]
 
@@ -12,28 +12,50 @@ use stormglass_multilang::process::temporary_folder;
 use crate::jdk::Jdk;
 use crate::tools::{self, word};
 
-struct EmbeddedFile {
-    path: &'static str,
-    text: &'static str,
+/// A file that the program contains, with its path in its crate.
+#[derive(Debug)]
+pub struct EmbeddedFile {
+    pub path: &'static str,
+    pub bytes: &'static [u8],
 }
 
+/// Embeds a file of the calling crate.
+#[macro_export]
 macro_rules! embedded {
     ($path:literal) => {
-        EmbeddedFile {
+        $crate::host_jar::EmbeddedFile {
             path: $path,
-            text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/", $path)),
+            bytes: include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/", $path)),
         }
     };
 }
 
-const FILES: &[EmbeddedFile] = include!(concat!(env!("OUT_DIR"), "/java_files.rs"));
+const SHARED: &[EmbeddedFile] = &[
+    embedded!("java/stormglass/jvm/AccessGuard.java"),
+    embedded!("java/stormglass/jvm/ClassFiles.java"),
+    embedded!("java/stormglass/jvm/Patches.java"),
+    embedded!("java/stormglass/jvm/Unseeded.java"),
+    embedded!("vendor/asm-9.8.jar"),
+    embedded!("vendor/asm-commons-9.8.jar"),
+    embedded!("vendor/asm-tree-9.8.jar"),
+];
 const JAR: &str = "host.jar";
 
-/// The host, compiled for one Flink and one JDK.
+/// The sources of a host. Its files include `java/MANIFEST.MF` and `java/jvm.options`.
 #[derive(Debug)]
-pub(crate) struct HostJar {
+pub struct HostSources {
+    pub files: &'static [EmbeddedFile],
+    /// Further options of `javac`.
+    pub options: &'static [&'static str],
+    /// The user's libraries against which it is compiled.
+    pub libraries: Vec<String>,
+}
+
+/// A host, compiled for one JDK.
+#[derive(Debug)]
+pub struct HostJar {
     jdk: Jdk,
-    flink_class_path: String,
+    sources: HostSources,
     /// Has the sources and the jar.
     folder: PathBuf,
 }
@@ -41,14 +63,14 @@ pub(crate) struct HostJar {
 impl HostJar {
     /// Compiles the host, unless the cache has it. Without a cache that can be written, the result
     /// lasts as long as this process.
-    pub(crate) fn prepare(jdk: Jdk, flink_class_path: String) -> io::Result<HostJar> {
-        let key = cache_key(&jdk, &flink_class_path);
+    pub fn prepare(jdk: Jdk, sources: HostSources) -> io::Result<HostJar> {
+        let key = cache_key(&jdk, &sources);
         let entry = user_cache().and_then(|cache| CacheEntry::lock(cache.join(&key)).ok());
         let entry = match entry {
             Some(entry) => entry,
             None => CacheEntry::lock(temporary_folder()?.join(&key))?,
         };
-        let host = HostJar { jdk, flink_class_path, folder: entry.folder.clone() };
+        let host = HostJar { jdk, sources, folder: entry.folder.clone() };
         if !host.folder.join(JAR).is_file() {
             host.compile()?;
         }
@@ -57,15 +79,18 @@ impl HostJar {
 
     /// The jar gets its name last, so an interrupted compilation is repeated.
     fn compile(&self) -> io::Result<()> {
-        for file in FILES {
+        let files = SHARED.iter().chain(self.sources.files);
+        for file in files.clone() {
             let path = self.folder.join(file.path);
             fs::create_dir_all(path.parent().expect("it is in the folder"))?;
-            fs::write(path, file.text)?;
+            fs::write(path, file.bytes)?;
         }
+        let class_path = self.class_path();
         let mut javac = vec!["-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none"];
         javac.extend(["-nowarn", "-Xmaxerrs", "3", "-encoding", "UTF-8", "-d", "classes"]);
-        javac.extend(["-cp", self.flink_class_path.as_str()]);
-        javac.extend(FILES.iter().map(|file| file.path).filter(|path| path.ends_with(".java")));
+        javac.extend(["-cp", &class_path]);
+        javac.extend(self.sources.options);
+        javac.extend(files.map(|file| file.path).filter(|path| path.ends_with(".java")));
         self.run_tool("javac", &javac)?;
         self.run_tool("jar", &["cfm", "new.jar", "java/MANIFEST.MF", "-C", "classes", "."])?;
         fs::remove_dir_all(self.folder.join("classes"))?;
@@ -76,15 +101,19 @@ impl HostJar {
         tools::run(&self.jdk.tool(name), arguments, &self.folder).map_err(io::Error::other)
     }
 
-    /// Returns the command that starts the host, without its arguments.
-    pub(crate) fn command(&self) -> Vec<String> {
-        let jar = word(&self.folder.join(JAR));
+    /// Returns the paths of the host and of all libraries that it needs.
+    pub fn class_path(&self) -> String {
+        let own = SHARED.iter().map(|file| file.path).filter(|path| path.ends_with(".jar"));
+        let own = [JAR].into_iter().chain(own).map(|path| word(&self.folder.join(path)));
+        Vec::from_iter(own.chain(self.sources.libraries.iter().cloned())).join(":")
+    }
+
+    /// Returns the command that starts the JVM with the agent, up to its class path.
+    pub fn command(&self) -> Vec<String> {
         vec![
             word(&self.jdk.tool("java")),
             format!("@{}", self.folder.join("java/jvm.options").display()),
-            format!("-javaagent:{jar}"),
-            format!("--class-path={jar}:{}", self.flink_class_path),
-            "stormglass.host.Main".into(),
+            format!("-javaagent:{}", self.folder.join(JAR).display()),
         ]
     }
 }
@@ -108,15 +137,16 @@ fn user_cache() -> Option<PathBuf> {
     let folder =
         |name: &str| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let cache = folder("XDG_CACHE_HOME").or_else(|| Some(folder("HOME")?.join(".cache")))?;
-    Some(cache.join("stormglass/flink-host"))
+    Some(cache.join("stormglass/jvm"))
 }
 
-/// The names of Flink's jars contain its version.
-fn cache_key(jdk: &Jdk, flink_class_path: &str) -> String {
+/// The names of libraries contain their versions.
+fn cache_key(jdk: &Jdk, sources: &HostSources) -> String {
     let mut hash = Sha256::new();
-    hash.update(format!("{}\0{}\0{flink_class_path}", jdk.home.display(), jdk.version));
-    for file in FILES {
-        hash.update(format!("\0{}\0{}", file.path, file.text));
+    hash.update(format!("{}\0{}\0{:?}", jdk.home.display(), jdk.version, sources.libraries));
+    for file in SHARED.iter().chain(sources.files) {
+        hash.update(format!("\0{}\0", file.path));
+        hash.update(file.bytes);
     }
     hash.finalize().iter().take(12).map(|byte| format!("{byte:02x}")).collect()
 }

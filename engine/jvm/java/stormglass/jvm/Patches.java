@@ -1,4 +1,4 @@
-package stormglass.sandbox;
+package stormglass.jvm;
 
 import java.lang.instrument.ClassFileTransformer;
 import java.lang.instrument.Instrumentation;
@@ -16,23 +16,23 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.ClassWriter;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Label;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Opcodes;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.Type;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.commons.GeneratorAdapter;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.AbstractInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.ClassNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.FieldInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.InsnList;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.MethodInsnNode;
-import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.MethodNode;
+import org.objectweb.asm.ClassWriter;
+import org.objectweb.asm.Label;
+import org.objectweb.asm.Opcodes;
+import org.objectweb.asm.Type;
+import org.objectweb.asm.commons.GeneratorAdapter;
+import org.objectweb.asm.tree.AbstractInsnNode;
+import org.objectweb.asm.tree.ClassNode;
+import org.objectweb.asm.tree.FieldInsnNode;
+import org.objectweb.asm.tree.InsnList;
+import org.objectweb.asm.tree.MethodInsnNode;
+import org.objectweb.asm.tree.MethodNode;
 
 /**
  * Puts calls of hooks into classes of the JDK and of libraries. A member is given by a regular
  * expression for the start of its name and descriptor.
  */
-final class Patches implements ClassFileTransformer {
+public final class Patches implements ClassFileTransformer {
     /** Holds the hooks, in a package that all classes see. */
     private static final Type BRIDGE = Type.getObjectType("java/lang/StormglassHooks");
     private static final Type HOOK = Type.getType(Function.class);
@@ -48,7 +48,7 @@ final class Patches implements ClassFileTransformer {
     private final Set<Integer> placedHooks = ConcurrentHashMap.newKeySet();
 
     /** The hook gets the receiver (or null) and then the arguments, and may exchange them. */
-    void before(String type, String method, Consumer<Object[]> hook) {
+    public void before(String type, String method, Consumer<Object[]> hook) {
         instead(type, method, call -> {
             hook.accept(call);
             return null;
@@ -56,12 +56,12 @@ final class Patches implements ClassFileTransformer {
     }
 
     /** As `before`, but the method returns at once with the hook's result, unless that is null. */
-    void instead(String type, String method, Function<Object[], Object> hook) {
+    public void instead(String type, String method, Function<Object[], Object> hook) {
         add(type, Place.ENTRY, method, hook);
     }
 
     /** Exchanges the value wherever the class calls this method or `new`, or reads this field. */
-    void filter(String type, String member, UnaryOperator<Object> hook) {
+    public void filter(String type, String member, UnaryOperator<Object> hook) {
         add(type, Place.USE, member, hook);
     }
 
@@ -71,13 +71,17 @@ final class Patches implements ClassFileTransformer {
         hooks.add(hook);
     }
 
+    public boolean covers(String className) {
+        return byClass.containsKey(className);
+    }
+
     /** Fails if the JDK lacks one of the members: no job runs with half a guard. */
-    void apply(Instrumentation instrumentation)
+    public void apply(Instrumentation instrumentation)
             throws ReflectiveOperationException, UnmodifiableClassException {
         defineBridge();
         List<Class<?>> classesOfJdk = new ArrayList<>();
         for (String name : byClass.keySet()) {
-            if (Packages.JDK.contain(name)) {
+            if (name.startsWith("java.") || name.startsWith("sun.")) {
                 classesOfJdk.add(Class.forName(name, false, null));
             }
         }
@@ -110,19 +114,16 @@ final class Patches implements ClassFileTransformer {
             ClassLoader loader, String path, Class<?> old, ProtectionDomain domain, byte[] code) {
         String name = path == null ? "" : path.replace('/', '.');
         List<Patch> patches = byClass.get(name);
-        if (patches != null) {
-            ClassNode type = Bytecode.read(code);
-            for (MethodNode method : type.methods) {
-                for (Patch patch : patches) {
-                    place(patch, type, method);
-                }
+        if (patches == null) {
+            return null;
+        }
+        ClassNode type = ClassFiles.read(code);
+        for (MethodNode method : type.methods) {
+            for (Patch patch : patches) {
+                place(patch, type, method);
             }
-            return Bytecode.write(type);
         }
-        if (loader == ClassLoader.getSystemClassLoader()) {
-            return Packages.TIMED_IN_FLINK.contain(name) ? Bytecode.ofFlink(code) : null;
-        }
-        return loader != null && JobCode.holdsGeneratedCode(loader) ? Bytecode.ofJob(code) : null;
+        return ClassFiles.write(type);
     }
 
     private void place(Patch patch, ClassNode type, MethodNode method) {
@@ -187,7 +188,11 @@ final class Patches implements ClassFileTransformer {
             code.unbox(code.getReturnType());
             code.returnValue();
             code.mark(proceed);
-            steps.visitFrame(Opcodes.F_SAME1, 0, null, 1, new Object[] {OBJECT.getInternalName()});
+            // Older class files have no frames.
+            if ((type.version & 0xffff) >= Opcodes.V1_6) {
+                Object[] stack = {OBJECT.getInternalName()};
+                steps.visitFrame(Opcodes.F_SAME1, 0, null, 1, stack);
+            }
         }
         code.pop();
         return steps.instructions;

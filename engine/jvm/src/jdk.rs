@@ -10,15 +10,15 @@ use crate::tools;
 const MIN_RELEASE: u32 = 17;
 
 #[derive(Debug)]
-pub(crate) struct Jdk {
-    pub(crate) home: PathBuf,
+pub struct Jdk {
+    pub home: PathBuf,
     /// For example `17.0.15+6`.
-    pub(crate) version: String,
+    pub version: String,
 }
 
 impl Jdk {
     /// Takes the JDK of `JAVA_HOME`, or else that of `java` on the `PATH`.
-    pub(crate) fn find() -> Result<Jdk, String> {
+    pub fn find() -> Result<Jdk, String> {
         let java = match env::var_os("JAVA_HOME").filter(|home| !home.is_empty()) {
             Some(home) => Path::new(&home).join("bin/java"),
             None => PathBuf::from("java"),
@@ -53,7 +53,7 @@ impl Jdk {
         Ok(jdk)
     }
 
-    pub(crate) fn tool(&self, name: &str) -> PathBuf {
+    pub fn tool(&self, name: &str) -> PathBuf {
         self.home.join("bin").join(name)
     }
 }

@@ -10,12 +10,12 @@ const TIMEOUT: Span = Span::mins(10);
 const FRAMING: Framing = Framing { terminator: "", max_turn_megabytes: 8 };
 
 /// Returns a path as a word of a command.
-pub(crate) fn word(path: &Path) -> String {
+pub fn word(path: &Path) -> String {
     path.display().to_string()
 }
 
 /// Returns the standard output of a program, followed by its standard error.
-pub(crate) fn run(program: &Path, arguments: &[&str], folder: &Path) -> Result<String, String> {
+pub fn run(program: &Path, arguments: &[&str], folder: &Path) -> Result<String, String> {
     let name = word(program);
     let mut words = vec![name.clone()];
     words.extend(arguments.iter().map(|argument| argument.to_string()));

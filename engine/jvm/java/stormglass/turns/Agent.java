@@ -1,0 +1,195 @@
+package stormglass.turns;
+
+import java.io.InputStream;
+import java.lang.instrument.Instrumentation;
+import java.lang.invoke.MethodType;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.net.UnknownHostException;
+import java.time.Instant;
+import java.util.SplittableRandom;
+import java.util.function.BiFunction;
+import java.util.stream.Stream;
+import stormglass.jvm.Patches;
+import stormglass.jvm.Unseeded;
+
+/** Patches the JDK before the host starts. */
+public final class Agent {
+    private static final String THREAD = "java.lang.Thread";
+    private static final String RUNTIME = "java.lang.Runtime";
+    private static final String FUTURE = "java.util.concurrent.CompletableFuture";
+    /** Makes a patched method without a result return at once. */
+    static final Object DONE = true;
+
+    public static void premain(String arguments, Instrumentation instrumentation) throws Exception {
+        // Hooks and transformers cannot load their own classes while they run.
+        Hooks.run();
+        Hooks.draw();
+        ClassPath.hash(Agent.class);
+        try (InputStream code = Object.class.getResourceAsStream("Thread.class")) {
+            Rewriter.rewrite(code.readAllBytes(), true, true);
+        }
+        Patches patches = new Patches();
+        installThreads(patches);
+        installProcess(patches);
+        installNames(patches);
+        patches.instead("java.time.Clock", "currentInstant",
+                call -> Instant.ofEpochMilli(Hooks.currentTimeMillis()));
+        Unseeded.install(patches, Hooks::draw, seed -> false);
+        instead(patches, "java.security.SecureRandom", "nextBytes\\(\\[B\\)", (me, call) -> {
+            new SplittableRandom(Hooks.draw()).nextBytes((byte[]) call[1]);
+            return DONE;
+        });
+        patches.instead("java.lang.invoke.MethodType", "hashCode",
+                call -> hash((MethodType) call[0]));
+        RunGuard.ONE.guard(patches);
+        KafkaClients.install(patches);
+        patches.apply(instrumentation);
+        instrumentation.addTransformer(new Rewriter(), true);
+        instrumentation.retransformClasses(Stream.of(instrumentation.getAllLoadedClasses())
+                .filter(instrumentation::isModifiableClass)
+                .filter(type -> Rewriter.coversInJdk(type.getName().replace('.', '/')))
+                .toArray(Class<?>[]::new));
+        Socket.setSocketImplFactory(LinkSocket::new);
+        ServerSocket.setSocketFactory(LinkSocket::new);
+    }
+
+    /**
+     * All classes have the same hash, so the JVM's table of method types would be a list. A type
+     * without a class of the program keeps its hash, since it may be in that table already.
+     */
+    private static Integer hash(MethodType type) {
+        int hash = ClassPath.hash(type.returnType());
+        for (int i = 0; i < type.parameterCount(); i++) {
+            hash = 31 * hash + ClassPath.hash(type.parameterType(i));
+        }
+        return hash == 0 ? null : hash;
+    }
+
+    /** Like `Patches.instead`, for the threads that take turns. */
+    static void instead(Patches patches, String type, String method,
+            BiFunction<Strand, Object[], Object> hook) {
+        patches.instead(type, method, call -> {
+            Strand me = Turns.current();
+            return me == null ? null : hook.apply(me, call);
+        });
+    }
+
+    private static void installThreads(Patches patches) {
+        instead(patches, THREAD, "start\\(", (me, call) -> {
+            Turns.unwindIfDead(me);
+            if (((Thread) call[0]).getState() == Thread.State.NEW && !isStartedForJdk()) {
+                Turns.add((Thread) call[0], me.instance);
+            }
+            return null;
+        });
+        instead(patches, THREAD, "exit\\(", (me, call) -> {
+            me.instance.onThreadEnd(me);
+            Turns.leave(me);
+            return null;
+        });
+        instead(patches, THREAD, "dispatchUncaught", (me, call) -> me.isDead() ? DONE : null);
+        instead(patches, THREAD, "interrupt\\(", (me, call) -> {
+            Strand other = call[0] == me.thread ? null : Turns.find((Thread) call[0]);
+            if (other == null) {
+                return null;
+            }
+            other.isInterrupted = true;
+            other.wakeAt = 0;
+            return DONE;
+        });
+        instead(patches, THREAD, "join\\(J\\)", (me, call) -> Turns.find((Thread) call[0]) == null
+                ? null : waiting(() -> Hooks.join(me, (Thread) call[0], (long) call[1])));
+        if (Runtime.version().feature() < 21) {
+            instead(patches, THREAD, "nextThreadNum",
+                    (me, call) -> me.instance.threadNumber.getAndIncrement());
+        } else {
+            instead(patches, THREAD, "genThreadName",
+                    (me, call) -> "Thread-" + me.instance.threadNumber.getAndIncrement());
+        }
+        patches.filter("java.util.concurrent.Executors$DefaultThreadFactory", "poolNumber",
+                real -> Turns.current() == null ? real : Turns.current().instance.poolNumber);
+        // The collector does not take turns, so a program never hears of it.
+        instead(patches, "java.lang.ref.ReferenceQueue", "remove\\(\\)",
+                (me, call) -> waiting(() -> Hooks.await(null, Turns.NEVER)));
+        instead(patches, "java.util.concurrent.ForkJoinPool", "commonPool",
+                (me, call) -> me.instance.commonPool());
+        patches.filter(FUTURE, "ASYNC_POOL",
+                real -> Turns.current() == null ? real : Turns.current().instance.commonPool());
+        if (Runtime.version().feature() < 25) {
+            patches.filter(FUTURE + "$Delayer", "delayer",
+                    real -> Turns.current() == null ? real : Turns.current().instance.delayer());
+        }
+    }
+
+    /** The JDK's own helpers, such as its cleaner, outlive an instance and wait for real. */
+    private static boolean isStartedForJdk() {
+        String goBetweens = "(stormglass|java\\.util|java\\.lang(?!\\.ref\\.)|jdk\\.internal\\.vm)";
+        StackWalker stack = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);
+        return stack.walk(frames -> frames
+                .map(StackWalker.StackFrame::getDeclaringClass)
+                .filter(type -> !type.getName().matches(goBetweens + "\\..*"))
+                .findFirst()
+                .filter(type -> type.getModule().isNamed() && !type.getName().contains(".reflect."))
+                .isPresent());
+    }
+
+    private static void installProcess(Patches patches) {
+        instead(patches, RUNTIME, "addShutdownHook", (me, call) -> {
+            boolean isOfJdk = call[1].getClass() != Thread.class
+                    && call[1].getClass().getModule().isNamed();
+            return isOfJdk || me.onceDepth > 0 ? DONE : me.instance.hooks.add((Thread) call[1]);
+        });
+        instead(patches, RUNTIME, "removeShutdownHook",
+                (me, call) -> me.instance.hooks.remove((Thread) call[1]));
+        instead(patches, RUNTIME, "exit\\(", (me, call) -> {
+            me.instance.shutDown((int) call[1]);
+            while (true) {
+                Thread.interrupted();
+                Turns.block(me, null, Turns.NEVER);
+            }
+        });
+        instead(patches, RUNTIME, "halt\\(", (me, call) -> {
+            me.instance.halt((int) call[1]);
+            Turns.unwindIfDead(me);
+            return DONE;
+        });
+        // A JVM takes one such factory, and each Tomcat brings its own.
+        instead(patches, "java.net.URL", "setURLStreamHandlerFactory", (me, call) -> DONE);
+        instead(patches, "java.lang.System", "getenv\\(\\)", (me, call) -> me.instance.variables);
+        instead(patches, "java.lang.System", "getenv\\(L",
+                (me, call) -> me.instance.variables.get((String) call[1]));
+    }
+
+    /** Each name has the address of loopback, and each address leads to the simulator. */
+    private static void installNames(Patches patches) {
+        String names = "java.net.InetAddress";
+        patches.instead(names, "getLocalHost\\(", call -> InetAddress.getLoopbackAddress());
+        patches.instead(names, "getHostFromNameService",
+                call -> ((InetAddress) call[1]).getHostAddress());
+        patches.instead(names, "getAddressesFromNameService", call -> {
+            try {
+                byte[] loopback = {127, 0, 0, 1};
+                return new InetAddress[] {InetAddress.getByAddress((String) call[1], loopback)};
+            } catch (UnknownHostException impossible) {
+                throw new IllegalStateException(impossible);
+            }
+        });
+    }
+
+    private interface Wait {
+        void run() throws InterruptedException;
+    }
+
+    /** Lets a hook throw the checked exception of its method. */
+    @SuppressWarnings("unchecked")
+    private static <T extends Exception> Object waiting(Wait wait) throws T {
+        try {
+            wait.run();
+            return DONE;
+        } catch (InterruptedException interrupt) {
+            throw (T) interrupt;
+        }
+    }
+}
