@@ -353,6 +353,7 @@ fn engine_crates(tree: &[Source]) -> Vec<String> {
             Some("src" | "cluster" | "connectors") => {
                 &["stormglass_engine", "stormglass_connectors"]
             }
+            Some("kafka-wire") => &["stormglass_engine"],
             _ => &["stormglass_engine", "stormglass_connectors", "stormglass_cluster"],
         };
         complaints.extend(check_lines(source, |line| {
@@ -408,8 +409,12 @@ fn no_io(tree: &[Source]) -> Vec<String> {
 }
 
 fn threads(tree: &[Source]) -> Vec<String> {
-    const THREADED: [&str; 3] =
-        ["sim/runner/src/parallel.rs", "sim/runner/src/panics.rs", "engine/flink-host/src/jvm.rs"];
+    const THREADED: [&str; 4] = [
+        "sim/runner/src/parallel.rs",
+        "sim/runner/src/panics.rs",
+        "engine/flink-host/src/jvm.rs",
+        "engine/instances/src/processes.rs",
+    ];
     let simulated = |source: &&Source| {
         matches!(source.top_folder(), "sim" | "engine" | "scenarios")
             && source.is_product()

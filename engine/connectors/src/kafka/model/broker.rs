@@ -8,7 +8,7 @@ use stormglass_sim::sorted::SortedMap;
 
 use crate::kafka::bugs;
 use crate::kafka::model::error::{TopicError, TopicResult};
-use crate::kafka::model::groups::ConsumerGroup;
+use crate::kafka::model::groups::{ConsumerGroup, OffsetAndMetadata};
 use crate::kafka::model::log::{BatchError, ProducerBatch, TopicLog};
 use crate::kafka::model::membership::{GroupMember, GroupMembers, OffsetCommitMode};
 use crate::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
@@ -25,7 +25,7 @@ pub struct Topics {
     topics: SortedMap<SmolStr, Topic>,
     /// Number of topics ever created; the source of topic ids.
     topics_created: u64,
-    pub(super) transactions: Transactions,
+    pub transactions: Transactions,
     groups: SortedMap<SmolStr, ConsumerGroup>,
     pub planted: BugSwitches,
 }
@@ -84,6 +84,14 @@ impl Topics {
         Ok(())
     }
 
+    pub fn topic_names(&self) -> impl Iterator<Item = &SmolStr> {
+        self.topics.keys()
+    }
+
+    pub fn groups(&self) -> impl Iterator<Item = (&SmolStr, &ConsumerGroup)> {
+        self.groups.iter()
+    }
+
     pub fn topic(&self, name: &SmolStr) -> TopicResult<&Topic> {
         self.topics.get(name).ok_or(TopicError::UnknownTopicOrPartition)
     }
@@ -129,7 +137,7 @@ impl Topics {
     /// Registers a producer (`InitProducerId`). With a transactional id, fences the previous
     /// producer of that id and aborts its transaction. `timeout` is the producer's
     /// `transaction.timeout.ms`.
-    pub(crate) fn init_producer(
+    pub fn init_producer(
         &mut self,
         transactional_id: Option<&SmolStr>,
         timeout: i64,
@@ -146,7 +154,7 @@ impl Topics {
     ///
     /// # Errors
     /// If a record is not valid, or the producer's epoch or sequence number is not the next one.
-    pub(crate) fn append(
+    pub fn append(
         &mut self,
         partition: &TopicPartition,
         batch: &ProducerBatch,
@@ -172,13 +180,13 @@ impl Topics {
     ///
     /// # Errors
     /// If the producer was fenced, or the membership is outdated.
-    pub(super) fn append_offset(
+    pub fn append_offset(
         &mut self,
         transactional_id: &SmolStr,
         producer: ProducerIdentity,
         member: &GroupMember,
         partition: &TopicPartition,
-        offset: u64,
+        offset: impl Into<OffsetAndMetadata>,
         now: i64,
     ) -> TopicResult {
         self.write_markers(now);
@@ -186,7 +194,7 @@ impl Topics {
         self.transactions.add(transactional_id, producer, participant, now)?;
         let group = self.groups.entry(member.group.clone()).or_default();
         group.members.validate_commit(member, partition, OffsetCommitMode::InTransaction)?;
-        group.store_offset(Some(producer.id), partition.clone(), offset, now);
+        group.store_offset(Some(producer.id), partition.clone(), offset.into(), now);
         Ok(())
     }
 
@@ -223,7 +231,7 @@ impl Topics {
     }
 
     /// Returns the members of a group, with the current numbers of partitions.
-    pub(super) fn members(&mut self, group: &SmolStr) -> &mut GroupMembers {
+    pub fn members(&mut self, group: &SmolStr) -> &mut GroupMembers {
         let members = &mut self.groups.entry(group.clone()).or_default().members;
         let counts = self.topics.iter().map(|(name, topic)| (name.clone(), topic.partitions()));
         members.partition_counts = counts.collect();
@@ -239,16 +247,16 @@ impl Topics {
     }
 
     /// Commits an offset for a group. Fails if the membership is outdated.
-    pub(crate) fn commit_offset(
+    pub fn commit_offset(
         &mut self,
         member: &GroupMember,
         partition: &TopicPartition,
-        offset: u64,
+        offset: impl Into<OffsetAndMetadata>,
         now: i64,
     ) -> TopicResult {
         let group = self.groups.entry(member.group.clone()).or_default();
         group.members.validate_commit(member, partition, OffsetCommitMode::Direct)?;
-        group.store_offset(None, partition.clone(), offset, now);
+        group.store_offset(None, partition.clone(), offset.into(), now);
         Ok(())
     }
 

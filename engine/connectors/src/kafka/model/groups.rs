@@ -2,15 +2,30 @@
 
 use alloc::vec::Vec;
 
+use smol_str::SmolStr;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::kafka::model::error::{TopicError, TopicResult};
 use crate::kafka::model::membership::GroupMembers;
 use crate::kafka::model::record::TopicPartition;
 
-#[derive(Clone, Copy, Debug)]
+/// An offset, with the text that a client stores beside it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OffsetAndMetadata {
+    pub offset: u64,
+    pub metadata: SmolStr,
+}
+
+impl From<u64> for OffsetAndMetadata {
+    fn from(offset: u64) -> Self {
+        OffsetAndMetadata { offset, metadata: SmolStr::default() }
+    }
+}
+
+#[derive(Clone, Debug)]
 struct CommittedOffset {
     offset: u64,
+    metadata: SmolStr,
     committed_at: i64,
     /// Order of arrival among the group's offset commits.
     sequence: u64,
@@ -18,7 +33,7 @@ struct CommittedOffset {
 
 #[derive(Clone, Debug, Default)]
 pub struct ConsumerGroup {
-    pub(super) members: GroupMembers,
+    pub members: GroupMembers,
     offsets: SortedMap<TopicPartition, CommittedOffset>,
     /// Offsets of open transactions, with the producer's id.
     pending: Vec<(u64, TopicPartition, CommittedOffset)>,
@@ -31,11 +46,12 @@ impl ConsumerGroup {
         &mut self,
         producer: Option<u64>,
         partition: TopicPartition,
-        offset: u64,
+        OffsetAndMetadata { offset, metadata }: OffsetAndMetadata,
         now: i64,
     ) {
         self.commits_received += 1;
-        let new = CommittedOffset { offset, committed_at: now, sequence: self.commits_received };
+        let sequence = self.commits_received;
+        let new = CommittedOffset { offset, metadata, committed_at: now, sequence };
         match producer {
             Some(producer) => self.pending.push((producer, partition, new)),
             None => {
@@ -49,7 +65,7 @@ impl ConsumerGroup {
     pub(super) fn complete_transaction(&mut self, producer: u64, is_committed: bool) {
         let decided = self.pending.extract_if(.., |(id, ..)| *id == producer);
         for (_, partition, new) in decided.filter(|_| is_committed) {
-            let current = self.offsets.entry(partition).or_insert(new);
+            let current = self.offsets.entry(partition).or_insert_with(|| new.clone());
             if new.sequence > current.sequence {
                 *current = new;
             }
@@ -58,11 +74,17 @@ impl ConsumerGroup {
 
     /// Returns the committed offset of a partition, if any. Fails while an open transaction has a
     /// pending offset for it.
-    pub(crate) fn committed_offset(&self, partition: &TopicPartition) -> TopicResult<Option<u64>> {
+    pub fn committed_offset(&self, partition: &TopicPartition) -> TopicResult<Option<u64>> {
         if self.pending.iter().any(|(_, pending, _)| pending == partition) {
             return Err(TopicError::UnstableOffsetCommit);
         }
         Ok(self.offsets.get(partition).map(|committed| committed.offset))
+    }
+
+    /// Returns the committed offset, even if a transaction has a pending one.
+    pub fn last_committed(&self, partition: &TopicPartition) -> Option<OffsetAndMetadata> {
+        let CommittedOffset { offset, metadata, .. } = self.offsets.get(partition)?.clone();
+        Some(OffsetAndMetadata { offset, metadata })
     }
 
     /// The committed offsets.

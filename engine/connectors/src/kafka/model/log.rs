@@ -20,17 +20,17 @@ mod checker;
 
 /// A batch in a produce request.
 #[derive(Clone, Debug)]
-pub(crate) struct ProducerBatch {
+pub struct ProducerBatch {
     /// Producer and the sequence number of the first record; `None` without idempotence.
-    pub(crate) producer: Option<(ProducerIdentity, i32)>,
+    pub producer: Option<(ProducerIdentity, i32)>,
     /// Transactional id, if the batch belongs to a transaction.
-    pub(crate) transaction: Option<SmolStr>,
-    pub(crate) records: ProducedRecords,
+    pub transaction: Option<SmolStr>,
+    pub records: ProducedRecords,
 }
 
 /// At least one record.
 #[derive(Clone, Debug)]
-pub(crate) enum ProducedRecords {
+pub enum ProducedRecords {
     Owned(Vec<TopicRecord>),
     /// Records whose keys and timestamps the broker neither validates nor changes.
     Shared(SharedRecords),
@@ -45,8 +45,8 @@ pub(crate) struct LeaderEpoch {
 
 /// Reason why a batch was rejected. None of its records is appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BatchError {
-    pub(crate) error: TopicError,
+pub struct BatchError {
+    pub error: TopicError,
     /// Indexes of the invalid records; empty if the error concerns the whole batch.
     pub(super) records: Vec<usize>,
 }
@@ -266,7 +266,7 @@ impl TopicLog {
     }
 
     /// Returns the batches that end at or after an offset, segment by segment.
-    pub(crate) fn batches_from(&self, from: u64) -> impl Iterator<Item = &[Arc<StoredBatch>]> {
+    pub fn batches_from(&self, from: u64) -> impl Iterator<Item = &[Arc<StoredBatch>]> {
         let first = self.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
         self.segments[first..].iter().map(move |segment| {
             let batches = &segment.batches[..];
@@ -311,12 +311,22 @@ impl TopicLog {
     }
 
     /// Returns the batches that a consumer with `read_committed` receives, without copying them.
-    pub(crate) fn committed_batches(&self) -> impl Iterator<Item = &StoredBatch> {
+    pub fn committed_batches(&self) -> impl Iterator<Item = &StoredBatch> {
         let Range { start, end } = self.range(Isolation::ReadCommitted);
         let stable =
             self.batches_from(start).flatten().take_while(move |batch| batch.base_offset < end);
         let has_records = |batch: &&StoredBatch| !matches!(batch.content, BatchContent::Control(_));
         stable.map(|batch| &**batch).filter(has_records).filter(|batch| !self.is_aborted(batch))
+    }
+
+    /// Returns the producer id and the first offset of each aborted transaction that overlaps some
+    /// offsets. A consumer with `read_committed` drops their batches.
+    pub fn aborted_in(&self, offsets: Range<u64>) -> impl Iterator<Item = (u64, u64)> {
+        let overlapping = self
+            .aborted
+            .iter()
+            .filter(move |(_, [first, marker])| *first < offsets.end && *marker >= offsets.start);
+        overlapping.map(|(producer, [first, _])| (*producer, *first))
     }
 
     pub(super) fn is_aborted(&self, batch: &StoredBatch) -> bool {

@@ -6,6 +6,7 @@
 //! (KIP-848), the coordinator assigns the partitions immediately, and a member receives one as soon
 //! as its previous owner has given it up. A group uses the consumer protocol while one member does.
 
+use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -16,6 +17,8 @@ use stormglass_sim::units::Names;
 use crate::kafka::model::assignors::{Assignor, Subscription};
 use crate::kafka::model::error::{TopicError, TopicResult};
 use crate::kafka::model::record::TopicPartition;
+
+pub mod client_assignors;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum OffsetCommitMode {
@@ -100,6 +103,10 @@ struct Member {
     held: SortedMap<TopicPartition, u32>,
     /// Consumer protocol: whether a static member has closed, so that another may replace it.
     is_released: bool,
+    /// A real client's assignors, in order of preference.
+    protocols: Vec<client_assignors::MemberProtocol>,
+    /// The result of a real leader's assignor.
+    assignment: Arc<[u8]>,
 }
 
 /// Progress of a rebalance with the classic protocol.
@@ -114,7 +121,7 @@ enum Phase {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct GroupMembers {
+pub struct GroupMembers {
     protocol: GroupProtocol,
     phase: Phase,
     generation: u32,

@@ -75,11 +75,11 @@ const fn varint_len(n: i64) -> u64 {
 
 /// A producer's id with its epoch, which fences older producers with the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ProducerIdentity {
+pub struct ProducerIdentity {
     /// Assigned by the broker.
-    pub(super) id: u64,
+    pub id: u64,
     /// Incremented when a producer initializes, and at the end of each transaction.
-    pub(super) epoch: i16,
+    pub epoch: i16,
 }
 
 /// Outcome of a transaction, as written to the log.
@@ -137,12 +137,12 @@ pub struct StoredBatch {
     /// Offset of the last record, even if compaction removed it.
     pub last_offset: u64,
     /// `None` without idempotence.
-    pub(crate) producer: Option<ProducerIdentity>,
+    pub producer: Option<ProducerIdentity>,
     /// Producer's sequence number of the first record.
-    pub(crate) base_sequence: i32,
+    pub base_sequence: i32,
     /// Epoch of the leader that appended the batch.
     pub(crate) leader_epoch: u32,
-    pub(crate) is_transactional: bool,
+    pub is_transactional: bool,
     pub max_timestamp: i64,
     pub content: BatchContent,
     /// Time from which the batch's tombstones and markers may be removed.

@@ -4,6 +4,9 @@
 //! first partition or group is added. The epoch is incremented when a producer initializes and at
 //! the end of each transaction. A retried request to end a transaction, with the previous epoch,
 //! succeeds if it asks for the same outcome.
+//!
+//! Older clients use version 1: they add each participant by a request of its own, and keep their
+//! epoch from one transaction to the next.
 
 use alloc::vec::Vec;
 
@@ -24,7 +27,7 @@ pub enum TransactionState {
 
 /// Recipient of a marker at the end of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Participant {
+pub enum Participant {
     Partition(TopicPartition),
     Group(SmolStr),
 }
@@ -45,11 +48,13 @@ struct TransactionMetadata {
     started_at: i64,
     /// Time of the last initialization or write.
     changed_at: i64,
+    /// The identity with which the producer has asked for its present epoch.
+    bumped_from: Option<ProducerIdentity>,
     participants: Vec<Participant>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Transactions {
+pub struct Transactions {
     ids: SortedMap<SmolStr, TransactionMetadata>,
     /// Number of producer ids assigned so far.
     producer_count: u64,
@@ -81,6 +86,7 @@ impl Transactions {
             timeout,
             started_at: now,
             changed_at: now,
+            bumped_from: None,
             participants,
         };
         self.ids.insert(id.clone(), new);
@@ -120,7 +126,7 @@ impl Transactions {
     }
 
     /// Adds a participant, and begins the transaction with the first one.
-    pub(super) fn add(
+    pub fn add(
         &mut self,
         id: &SmolStr,
         producer: ProducerIdentity,
@@ -142,7 +148,7 @@ impl Transactions {
     }
 
     /// Ends a transaction at the request of a producer.
-    pub(super) fn end(
+    pub fn end(
         &mut self,
         id: &SmolStr,
         producer: ProducerIdentity,
@@ -167,6 +173,64 @@ impl Transactions {
             }
             _ => Ok(self.decide(id, marker)),
         }
+    }
+
+    /// Ends a transaction of version 1. A repeated request succeeds if it has the same outcome.
+    pub fn end_in_epoch(
+        &mut self,
+        id: &SmolStr,
+        producer: ProducerIdentity,
+        marker: Marker,
+    ) -> TopicResult {
+        let metadata = self.get(id, producer)?;
+        match metadata.state {
+            _ if metadata.producer != producer => Err(TopicError::ProducerFenced),
+            TransactionState::Ongoing => {
+                metadata.state = TransactionState::Complete(marker);
+                let participants = core::mem::take(&mut metadata.participants);
+                self.decided.push(DecidedTransaction { producer, marker, participants });
+                Ok(())
+            }
+            TransactionState::Complete(outcome) if outcome == marker => Ok(()),
+            _ => Err(TopicError::InvalidTxnState),
+        }
+    }
+
+    /// Checks that a producer of version 1 has added a participant before it writes to it.
+    pub fn verify(
+        &mut self,
+        id: &SmolStr,
+        producer: ProducerIdentity,
+        participant: &Participant,
+    ) -> TopicResult {
+        let metadata = self.get(id, producer)?;
+        if metadata.producer != producer {
+            return Err(TopicError::InvalidProducerEpoch);
+        }
+        metadata.participants.contains(participant).then_some(()).ok_or(TopicError::InvalidTxnState)
+    }
+
+    /// Gives a running producer its next epoch, and aborts its transaction (KIP-360). A repeated
+    /// request gets the same epoch. Fails if another producer has taken the id.
+    pub fn bump_epoch(
+        &mut self,
+        id: &SmolStr,
+        producer: ProducerIdentity,
+        timeout: i64,
+        now: i64,
+    ) -> TopicResult<ProducerIdentity> {
+        match self.ids.get(id) {
+            Some(known) if known.bumped_from == Some(producer) => return Ok(known.producer),
+            Some(known) if known.producer != producer => return Err(TopicError::ProducerFenced),
+            _ => {}
+        }
+        let next = self.init_producer(id, timeout, now);
+        self.get(id, next)?.bumped_from = Some(producer);
+        Ok(next)
+    }
+
+    pub fn has_ongoing(&self) -> bool {
+        self.ids.values().any(|known| known.state == TransactionState::Ongoing)
     }
 
     /// Aborts the transactions that are open for longer than their `transaction.timeout.ms`.

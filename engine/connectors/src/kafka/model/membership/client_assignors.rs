@@ -1,0 +1,161 @@
+//! The classic protocol for real clients, whose leader assigns the partitions. The coordinator
+//! passes their subscriptions and assignments on as bytes.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use smol_str::{SmolStr, format_smolstr};
+
+use super::{GroupMember, GroupMembers, Member, MemberSettings, Phase};
+use crate::kafka::model::error::{TopicError, TopicResult};
+
+/// The name of an assignor, and a member's subscription for it.
+pub type MemberProtocol = (SmolStr, Arc<[u8]>);
+
+/// The answer to `JoinGroup`.
+#[derive(Clone, Debug)]
+pub struct GroupGeneration {
+    pub number: u32,
+    pub protocol: SmolStr,
+    /// Empty if the assignment is complete, so that no member must compute one.
+    pub leader: SmolStr,
+    /// For the leader: the id, the instance id and the subscription of each member.
+    pub members: Vec<(SmolStr, Option<SmolStr>, Arc<[u8]>)>,
+}
+
+impl Member {
+    fn subscription(&self, protocol: &SmolStr) -> Option<&Arc<[u8]>> {
+        self.protocols.iter().find(|(name, _)| name == protocol).map(|(_, bytes)| bytes)
+    }
+}
+
+impl GroupMembers {
+    pub fn ids(&self) -> impl Iterator<Item = &SmolStr> {
+        self.members.keys()
+    }
+
+    pub fn is_stable(&self) -> bool {
+        self.phase == Phase::Stable
+    }
+
+    pub fn is_static(&self, id: &SmolStr) -> bool {
+        self.members.get(id).is_some_and(|member| member.settings.instance.is_some())
+    }
+
+    /// Returns an id that no member has had.
+    pub fn new_member_id(&mut self, prefix: &str) -> SmolStr {
+        self.ids_assigned += 1;
+        format_smolstr!("{prefix}-{}", self.ids_assigned)
+    }
+
+    /// Handles `JoinGroup`. `is_new` says that the id has not been used. A new static member
+    /// replaces the one with its instance id, in a stable group without a rebalance.
+    ///
+    /// # Errors
+    /// If the member is unknown or fenced, or has no protocol in common with the others.
+    pub fn join_with_protocols(
+        &mut self,
+        sender: &GroupMember,
+        is_new: bool,
+        settings: MemberSettings,
+        protocols: Vec<MemberProtocol>,
+        now: i64,
+    ) -> TopicResult {
+        let replaced = self.holder_of(&sender.instance).filter(|_| is_new);
+        let is_same = !is_new && self.member(sender)?.protocols == protocols;
+        let previous = replaced.as_ref().unwrap_or(&sender.id);
+        let others = || self.members.iter().filter(|(id, _)| *id != previous);
+        let is_common = |name| others().all(|(_, other)| other.subscription(name).is_some());
+        if !protocols.iter().any(|(name, _)| is_common(name)) {
+            return Err(TopicError::InconsistentGroupProtocol);
+        }
+        let elected = self.elect_protocol();
+        let former = self.members.remove(previous).unwrap_or_default();
+        if self.members.is_empty() || self.leader == *previous {
+            self.leader = sender.id.clone();
+        }
+        let member = Member { settings, protocols, last_heartbeat_at: now, ..former };
+        self.members.insert(sender.id.clone(), member);
+        let keeps_generation = match self.phase {
+            Phase::Stable if replaced.is_some() => elected == self.elect_protocol(),
+            Phase::Stable => is_same && self.leader != sender.id,
+            Phase::Completing => is_same,
+            Phase::Preparing { .. } => false,
+        };
+        if !keeps_generation {
+            self.member_mut(sender)?.has_joined = true;
+            self.rebalance(now);
+        }
+        Ok(())
+    }
+
+    /// Returns the protocol that most members prefer among those that all of them have.
+    fn elect_protocol(&self) -> Option<SmolStr> {
+        let is_common =
+            |name: &&SmolStr| self.members.values().all(|other| other.subscription(name).is_some());
+        let votes =
+            Vec::from_iter(self.members.values().filter_map(|member| {
+                member.protocols.iter().map(|(name, _)| name).find(is_common)
+            }));
+        let count = |name: &&SmolStr| votes.iter().filter(|vote| *vote == name).count();
+        votes.iter().copied().max_by_key(count).cloned()
+    }
+
+    /// Returns the generation that a member has joined, or `None` while it waits for the others.
+    pub fn joined(&self, sender: &GroupMember) -> TopicResult<Option<GroupGeneration>> {
+        if self.member(sender)?.has_joined {
+            return Ok(None);
+        }
+        let protocol = self.elect_protocol().unwrap_or_default();
+        let leader = if self.is_stable() { SmolStr::default() } else { self.leader.clone() };
+        let members = self.members.iter().filter(|_| leader == sender.id);
+        let members = members.filter_map(|(id, member)| {
+            let subscription = member.subscription(&protocol)?.clone();
+            Some((id.clone(), member.settings.instance.clone(), subscription))
+        });
+        let members = members.collect();
+        Ok(Some(GroupGeneration { number: self.generation, protocol, leader, members }))
+    }
+
+    /// Handles `SyncGroup`, in which the leader sends the `assignments` of all members. Returns the
+    /// sender's, or `None` while it waits for the leader.
+    pub fn sync_assignments(
+        &mut self,
+        sender: &GroupMember,
+        assignments: &[(SmolStr, Arc<[u8]>)],
+        now: i64,
+    ) -> TopicResult<Option<Arc<[u8]>>> {
+        self.heartbeat_in_generation(sender, now)?;
+        if self.phase == Phase::Completing && sender.id == self.leader {
+            for (id, member) in self.members.iter_mut() {
+                let own = assignments.iter().find(|(receiver, _)| receiver == id);
+                member.assignment = own.map(|(_, bytes)| bytes.clone()).unwrap_or_default();
+            }
+            self.phase = Phase::Stable;
+        }
+        Ok(Some(self.member(sender)?.assignment.clone()).filter(|_| self.is_stable()))
+    }
+
+    /// Handles `Heartbeat`. Fails with `RebalanceInProgress` if the member must join again.
+    pub fn heartbeat_in_generation(&mut self, sender: &GroupMember, now: i64) -> TopicResult {
+        self.member(sender)?;
+        if sender.generation != self.generation {
+            return Err(TopicError::IllegalGeneration);
+        }
+        self.member_mut(sender)?.last_heartbeat_at = now;
+        match self.phase {
+            Phase::Preparing { .. } => Err(TopicError::RebalanceInProgress),
+            Phase::Stable | Phase::Completing => Ok(()),
+        }
+    }
+
+    /// Handles `LeaveGroup`, which also removes a static member. Without an id, the instance id
+    /// names the member.
+    pub fn remove_member(&mut self, sender: &GroupMember, now: i64) -> TopicResult {
+        let holder = self.holder_of(&sender.instance).filter(|_| sender.id.is_empty());
+        let id = holder.unwrap_or(sender.id.clone());
+        self.member_mut(&GroupMember { id, ..sender.clone() })?.is_released = true;
+        self.remove(now, |member| member.is_released);
+        Ok(())
+    }
+}

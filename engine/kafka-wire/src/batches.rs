@@ -1,0 +1,126 @@
+//! Record batches as bytes.
+//!
+//! The model keeps one header of each name, so a consumer gets a batch as its producer has sent it.
+
+use std::io::Read;
+
+use anyhow::{Context, Result, ensure};
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::records::{
+    Compression, Record, RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
+};
+use smol_str::SmolStr;
+use stormglass_connectors::kafka::model::log::{ProducedRecords, ProducerBatch};
+use stormglass_connectors::kafka::model::record::{
+    BatchContent, Marker, StoredBatch, StoredRecord, TopicRecord,
+};
+
+use crate::fields::{producer, text};
+
+/// Maximum size of a batch after decompression.
+const MAX_BYTES: usize = 8 << 20;
+/// Start and length of the header with which Java's library frames Snappy.
+const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
+const XERIAL_HEADER: usize = 16;
+
+/// Decodes the batch of a produce request.
+pub(crate) fn decode(mut bytes: Bytes, transactional_id: Option<SmolStr>) -> Result<ProducerBatch> {
+    let set = RecordBatchDecoder::decode_with_custom_compression(&mut bytes, Some(decompress))?;
+    let first = set.records.first().context("the batch is empty")?;
+    ensure!(bytes.is_empty() && !first.control, "a producer sends one batch of data");
+    ensure!(!first.transactional || transactional_id.is_some(), "the transactional id is missing");
+    let records = set.records.iter().map(|record| {
+        let headers = record
+            .headers
+            .iter()
+            .map(|(name, value)| (name.to_string(), value.as_deref().unwrap_or_default().to_vec()));
+        let plain =
+            TopicRecord::new(record.timestamp, record.key.as_deref(), record.value.as_deref());
+        TopicRecord { headers: headers.collect(), ..plain }
+    });
+    Ok(ProducerBatch {
+        producer: (first.producer_id >= 0)
+            .then(|| (producer(first.producer_id, first.producer_epoch), first.sequence)),
+        transaction: transactional_id.filter(|_| first.transactional),
+        records: ProducedRecords::Owned(records.collect()),
+    })
+}
+
+fn decompress(bytes: &mut Bytes, compression: Compression) -> Result<Bytes> {
+    let packed = &bytes[..];
+    let reader: Box<dyn Read> = match compression {
+        Compression::None => return Ok(bytes.clone()),
+        Compression::Snappy => return decompress_snappy(packed),
+        Compression::Gzip => Box::new(flate2::read::GzDecoder::new(packed)),
+        Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(packed)),
+        Compression::Zstd => Box::new(ruzstd::decoding::StreamingDecoder::new(packed)?),
+    };
+    let mut plain = Vec::new();
+    reader.take(MAX_BYTES as u64 + 1).read_to_end(&mut plain)?;
+    ensure!(plain.len() <= MAX_BYTES, "the batch is too large");
+    Ok(plain.into())
+}
+
+fn decompress_snappy(packed: &[u8]) -> Result<Bytes> {
+    let mut plain = Vec::new();
+    let mut add = |block: &[u8]| {
+        let length = snap::raw::decompress_len(block)?;
+        ensure!(plain.len() + length <= MAX_BYTES, "the batch is too large");
+        plain.extend(snap::raw::Decoder::new().decompress_vec(block)?);
+        Ok(())
+    };
+    if packed.starts_with(XERIAL_MAGIC) {
+        let mut rest = packed.get(XERIAL_HEADER..).unwrap_or_default();
+        while let Some((length, tail)) = rest.split_first_chunk() {
+            let block;
+            let length = u32::from_be_bytes(*length) as usize;
+            (block, rest) = tail.split_at_checked(length).context("a block is cut off")?;
+            add(block)?;
+        }
+    } else {
+        add(packed)?;
+    }
+    Ok(plain.into())
+}
+
+/// Appends a produced batch. Its checksum does not cover the offset with which it begins.
+pub(crate) fn copy(sent: &[u8], base_offset: u64, out: &mut BytesMut) {
+    let offset = base_offset.to_be_bytes();
+    out.extend_from_slice(&offset);
+    out.extend_from_slice(&sent[offset.len()..]);
+}
+
+/// Appends a stored batch, without compression.
+pub(crate) fn encode(batch: &StoredBatch, out: &mut BytesMut) {
+    let is_control = matches!(batch.content, BatchContent::Control(_));
+    let stored = match batch.content {
+        BatchContent::Control(Some(marker)) => {
+            // Each begins with its version. The value continues with the coordinator's epoch.
+            let (key, value) = ([0, 0, 0, u8::from(marker == Marker::Commit)], [0; 6]);
+            let record = TopicRecord::new(batch.max_timestamp, Some(&key), Some(&value));
+            vec![StoredRecord { offset: batch.base_offset, record }].into()
+        }
+        _ => batch.records(),
+    };
+    let base_sequence =
+        if batch.producer.is_none() || is_control { -1 } else { batch.base_sequence };
+    let records = Vec::from_iter(stored.iter().map(|StoredRecord { offset, record }| Record {
+        transactional: batch.is_transactional,
+        control: is_control,
+        delete_horizon: false,
+        partition_leader_epoch: -1,
+        producer_id: batch.producer.map_or(-1, |producer| producer.id.cast_signed()),
+        producer_epoch: batch.producer.map_or(-1, |producer| producer.epoch),
+        timestamp_type: TimestampType::Creation,
+        offset: offset.cast_signed(),
+        sequence: base_sequence.wrapping_add((offset - batch.base_offset) as i32),
+        timestamp: record.timestamp,
+        key: record.key.as_deref().map(Bytes::copy_from_slice),
+        value: record.value.as_deref().map(Bytes::copy_from_slice),
+        headers: FromIterator::from_iter(
+            record.headers.iter().map(|(name, value)| (text(name), Some(value.clone().into()))),
+        ),
+    }));
+    let options = RecordEncodeOptions { version: 2, compression: Compression::None };
+    RecordBatchEncoder::encode(out, &records, &options).expect("a stored batch is small");
+}

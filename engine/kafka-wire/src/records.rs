@@ -1,0 +1,245 @@
+//! Requests that write and read records.
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::delete_records_response::{
+    DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
+};
+use kafka_protocol::messages::fetch_request::FetchPartition;
+use kafka_protocol::messages::fetch_response::{
+    AbortedTransaction, FetchableTopicResponse, PartitionData,
+};
+use kafka_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
+use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
+use kafka_protocol::messages::*;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
+use stormglass_connectors::kafka::model::error::{TopicError, TopicResult};
+use stormglass_connectors::kafka::model::log::{ProducedRecords, ProducerBatch};
+use stormglass_connectors::kafka::model::record::{BatchContent, TopicPartition, TopicRecord};
+use stormglass_connectors::kafka::model::transactions::Participant;
+use stormglass_sim::hash::Mixer;
+
+use crate::batches;
+use crate::events::{BrokerEvent, ProducerKind};
+use crate::fields::{Call, isolation, name, partition, position};
+
+/// The first version of `Produce` that adds the partition to the transaction by itself.
+const ADDS_PARTITION: i16 = 12;
+/// Size from which an answer to `Fetch` takes no further batch.
+const MAX_FETCH_BYTES: i32 = 4 << 20;
+
+// The special timestamps of `ListOffsets`.
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+const MAX_TIMESTAMP: i64 = -3;
+
+fn fingerprint(partition: &TopicPartition, record: &TopicRecord) -> u64 {
+    let mut mixer = Mixer::new();
+    mixer.bytes(partition.topic.as_bytes());
+    mixer.pair(partition.partition.into(), record.timestamp.cast_unsigned());
+    [&record.key, &record.value].into_iter().flatten().for_each(|bytes| mixer.bytes(bytes));
+    mixer.finish64()
+}
+
+impl Call<'_> {
+    pub(crate) fn produce(&mut self, request: ProduceRequest) -> ProduceResponse {
+        let id = request.transactional_id.map(|id| name(&id));
+        let topics = request.topic_data.into_iter().map(|topic| {
+            let partitions = topic.partition_data.into_iter().map(|data| {
+                let entry = PartitionProduceResponse::default().with_index(data.index);
+                let bytes = data.records.unwrap_or_default();
+                let Ok(batch) = batches::decode(bytes.clone(), id.clone()) else {
+                    return entry.with_error_code(self.refuse(ResponseError::CorruptMessage));
+                };
+                let result = self.append(&partition(&topic.name, data.index), &batch, bytes);
+                entry
+                    .with_error_code(self.code(&result))
+                    .with_base_offset(result.map_or(-1, |(offset, _)| offset.cast_signed()))
+                    .with_log_append_time_ms(result.ok().and_then(|(_, time)| time).unwrap_or(-1))
+            });
+            let partitions = partitions.collect();
+            TopicProduceResponse::default()
+                .with_name(topic.name)
+                .with_partition_responses(partitions)
+        });
+        ProduceResponse::default().with_responses(topics.collect())
+    }
+
+    fn append(
+        &mut self,
+        partition: &TopicPartition,
+        batch: &ProducerBatch,
+        bytes: Bytes,
+    ) -> TopicResult<(u64, Option<i64>)> {
+        let topics = &mut self.state.topics;
+        if let (Some(id), Some((producer, _))) = (&batch.transaction, batch.producer)
+            && self.version < ADDS_PARTITION
+        {
+            topics.transactions.verify(id, producer, &Participant::Partition(partition.clone()))?;
+        }
+        let before = topics.log(partition)?.end();
+        // The limit is on the compressed bytes, which the model does not see.
+        let limit = &mut topics.topic_mut(&partition.topic)?.settings.max_batch_bytes;
+        if bytes.len() as u64 > *limit {
+            return Err(TopicError::RecordTooLarge);
+        }
+        let limit = std::mem::replace(limit, u64::MAX);
+        let appended = topics.append(partition, batch, self.now);
+        topics.topic_mut(&partition.topic)?.settings.max_batch_bytes = limit;
+        let appended @ (_, append_time) = appended.map_err(|failed| failed.error)?;
+        let records = topics.log(partition)?.end() - before;
+        let (producer, resent) = match (&batch.transaction, batch.producer, &batch.records) {
+            (Some(_), ..) => (ProducerKind::Transactional, 0),
+            (None, None, ProducedRecords::Owned(sent)) => {
+                let sent = Vec::from_iter(sent.iter().map(|record| fingerprint(partition, record)));
+                let known = &mut self.state.plain_records;
+                let resent = sent.iter().filter(|record| known.contains(record)).count();
+                known.extend(sent);
+                (ProducerKind::Plain, resent as u64)
+            }
+            _ => (ProducerKind::Idempotent, 0),
+        };
+        if records > 0 {
+            if append_time.is_none() {
+                self.state.sent_batches.insert((partition.clone(), before), bytes);
+            }
+            let first = position(partition, before);
+            self.events.push(BrokerEvent::Appended { first, records, producer, resent });
+        }
+        Ok(appended)
+    }
+
+    /// Notes the first fetch of a consumer that has no committed offset.
+    pub(crate) fn note_reset(&mut self, partition: &TopicPartition, offset: u64) {
+        if self.state.resets.remove(&self.with_client(partition)) == Some(Some(offset)) {
+            self.events.push(BrokerEvent::BeganAtEnd { first: position(partition, offset) });
+        }
+    }
+
+    /// Returns `None` if the request must wait for more bytes, and may do so.
+    pub(crate) fn fetch(
+        &mut self,
+        request: &FetchRequest,
+        may_wait: bool,
+    ) -> Option<FetchResponse> {
+        let level = isolation(request.isolation_level);
+        let limit = request.max_bytes.clamp(1, MAX_FETCH_BYTES) as usize;
+        let (mut topics, mut bytes, mut has_error) = (Vec::new(), 0, false);
+        for topic in &request.topics {
+            let mut partitions = Vec::new();
+            for wanted in &topic.partitions {
+                let room = limit.saturating_sub(bytes);
+                let read =
+                    self.read(&partition(&topic.topic, wanted.partition), wanted, level, room);
+                let code = self.code(&read);
+                let data = read.unwrap_or(PartitionData::default().with_high_watermark(-1));
+                bytes += data.records.as_ref().map_or(0, Bytes::len);
+                has_error |= code != 0;
+                partitions.push(data.with_partition_index(wanted.partition).with_error_code(code));
+            }
+            let entry = FetchableTopicResponse::default().with_topic(topic.topic.clone());
+            topics.push(entry.with_partitions(partitions));
+        }
+        if may_wait && !has_error && (bytes as i64) < request.min_bytes.into() {
+            self.events.clear();
+            return None;
+        }
+        Some(FetchResponse::default().with_responses(topics))
+    }
+
+    fn read(
+        &mut self,
+        partition: &TopicPartition,
+        wanted: &FetchPartition,
+        level: Isolation,
+        room: usize,
+    ) -> TopicResult<PartitionData> {
+        let log = self.state.topics.log(partition)?;
+        let (from, readable) = (wanted.fetch_offset.cast_unsigned(), log.range(level));
+        if from < readable.start || from > log.end() {
+            return Err(TopicError::OffsetOutOfRange);
+        }
+        let room = room.min(wanted.partition_max_bytes.max(1) as usize);
+        let (mut records, mut end, mut has_data) = (BytesMut::new(), from, false);
+        for batch in log.batches_from(from).flatten() {
+            if batch.base_offset >= readable.end || records.len() >= room {
+                break;
+            }
+            match self.state.sent_batches.get(&(partition.clone(), batch.base_offset)) {
+                Some(sent) => batches::copy(sent, batch.base_offset, &mut records),
+                None => batches::encode(batch, &mut records),
+            }
+            end = batch.last_offset + 1;
+            has_data |= !matches!(batch.content, BatchContent::Control(_));
+        }
+        if has_data {
+            self.events.push(BrokerEvent::Fetched { first: position(partition, from), end });
+        }
+        let aborted = log.aborted_in(from..end).map(|(producer, first)| {
+            let entry = AbortedTransaction::default().with_first_offset(first.cast_signed());
+            entry.with_producer_id(producer.cast_signed().into())
+        });
+        Ok(PartitionData::default()
+            .with_high_watermark(log.end().cast_signed())
+            .with_last_stable_offset(log.range(Isolation::ReadCommitted).end.cast_signed())
+            .with_log_start_offset(readable.start.cast_signed())
+            .with_aborted_transactions(
+                (level == Isolation::ReadCommitted).then(|| aborted.collect()),
+            )
+            .with_records(Some(records.freeze())))
+    }
+
+    pub(crate) fn list_offsets(&mut self, request: ListOffsetsRequest) -> ListOffsetsResponse {
+        let level = isolation(request.isolation_level);
+        let topics = request.topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.iter().map(|wanted| {
+                let place = partition(&topic.name, wanted.partition_index);
+                let (client, log) = (self.with_client(&place), self.state.topics.log(&place));
+                if let (Some(end), Ok(log), LATEST) =
+                    (self.state.resets.get_mut(&client), log, wanted.timestamp)
+                {
+                    *end = Some(log.range(level).end).filter(|end| *end > log.range(level).start);
+                }
+                let found = log.map(|log| match wanted.timestamp {
+                    LATEST => Some((log.range(level).end, -1)),
+                    EARLIEST => Some((log.range(level).start, -1)),
+                    MAX_TIMESTAMP => log.offset_of_max_timestamp(),
+                    time => log.offset_for_time(time, level),
+                });
+                let entry = ListOffsetsPartitionResponse::default()
+                    .with_partition_index(wanted.partition_index)
+                    .with_error_code(self.code(&found));
+                match found {
+                    Ok(Some((offset, time))) => {
+                        entry.with_offset(offset as i64).with_timestamp(time)
+                    }
+                    _ => entry,
+                }
+            });
+            let partitions = partitions.collect();
+            ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions)
+        });
+        ListOffsetsResponse::default().with_topics(topics.collect())
+    }
+
+    pub(crate) fn delete_records(
+        &mut self,
+        request: DeleteRecordsRequest,
+    ) -> DeleteRecordsResponse {
+        let topics = request.topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.iter().map(|wanted| {
+                let place = partition(&topic.name, wanted.partition_index);
+                let start = self.state.topics.delete_records(&place, wanted.offset.try_into().ok());
+                DeleteRecordsPartitionResult::default()
+                    .with_partition_index(wanted.partition_index)
+                    .with_low_watermark(start.map_or(-1, u64::cast_signed))
+                    .with_error_code(self.code(&start))
+            });
+            let partitions = partitions.collect();
+            DeleteRecordsTopicResult::default().with_name(topic.name).with_partitions(partitions)
+        });
+        DeleteRecordsResponse::default().with_topics(topics.collect())
+    }
+}
