@@ -53,7 +53,8 @@ download_for_tests() {
   cargo fetch --quiet --locked
   PYTHONPATH=$(.ci/libraries)
   STORMGLASS_TEST_FLINKS=$(.ci/flink)
-  export PYTHONPATH STORMGLASS_TEST_FLINKS
+  STORMGLASS_TEST_KAFKA=$(.ci/kafka)
+  export PYTHONPATH STORMGLASS_TEST_FLINKS STORMGLASS_TEST_KAFKA
 }
 
 # Runs the slow tests that the filterset $1 selects, on all cores. Fails if there is none.

@@ -42,6 +42,8 @@ use crate::{command, page, shell};
 mod help;
 pub(crate) mod jar;
 mod manual;
+pub(crate) mod program;
+mod program_commands;
 pub(crate) mod project;
 mod rerun;
 pub(crate) mod script;
@@ -53,6 +55,7 @@ pub use help::HELP;
 pub use help::usage;
 pub use jar::JarArgs;
 pub use manual::ManualArgs;
+pub use program::ProgramArgs;
 pub use project::ProjectArgs;
 pub use script::ScriptArgs;
 
@@ -280,7 +283,8 @@ fn parse_and_run(
     if let Some(folder) = &cli.flink {
         registry = registry.with_flink(folder.clone());
     }
-    match execute(&cli.command, &registry) {
+    let of_program = program_commands::execute(&cli, Cli::command(), &matches);
+    match of_program.unwrap_or_else(|| execute(&cli.command, &registry)) {
         Ok(mut result) => {
             result.text.extend(footer(&cli.command, &matches, result.exit));
             result.print()

@@ -9,6 +9,8 @@ pub mod list;
 pub mod new;
 pub(crate) mod panics;
 pub mod pin;
+#[cfg(feature = "kafka")]
+pub(crate) mod program;
 pub mod query_state;
 pub mod replay;
 pub mod result;

@@ -6,7 +6,8 @@
 //! only the answers, and a second child that answers differently proves that a run does not repeat.
 //!
 //! * [`process`] has the pipes and the real clock. `unix` has its system calls, and `reaper` ends
-//!   children that outlive this process. On other systems `unsupported` refuses to start a child.
+//!   children that outlive this process. `signal` names the signals.
+//!   On other systems `unsupported` refuses to start a child.
 //! * `secrets` has the values that only programs receive.
 //! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
 //! * `pool` has the work that runs share: the answers of pure programs, and each `fork_server`.
@@ -27,6 +28,7 @@ mod protocol;
 mod reaper;
 mod secrets;
 mod shell;
+mod signal;
 #[cfg(unix)]
 mod unix;
 #[cfg(not(unix))]

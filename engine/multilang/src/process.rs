@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use stormglass_sim::time::Span;
 
+pub use crate::signal::Signal;
 #[cfg(unix)]
 use crate::unix as system;
 #[cfg(not(unix))]
@@ -213,6 +214,13 @@ impl ChildProcess {
         self.begin_turn(EXIT_TIME);
         while self.stderr.is_some() && self.transfer().is_ok() {}
         self.kill()
+    }
+
+    /// Sends a signal to the child and its descendants, unless it has ended.
+    pub fn signal(&self, signal: Signal) {
+        if !matches!(self.state, ProcessState::Ended(_)) {
+            system::signal(self.id, signal);
+        }
     }
 
     /// Kills the child and its descendants. The id of the group is reserved until the wait.

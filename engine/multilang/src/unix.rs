@@ -48,6 +48,17 @@ pub(crate) fn kill(id: u32) {
     reaper::forget(id);
 }
 
+pub(crate) fn signal(id: u32, signal: crate::signal::Signal) {
+    let signal = match signal {
+        crate::signal::Signal::Terminate => Signal::TERM,
+        crate::signal::Signal::Stop => Signal::STOP,
+        crate::signal::Signal::Continue => Signal::CONT,
+    };
+    if let Some(pid) = Pid::from_raw(id.cast_signed()) {
+        _ = kill_process_group(pid, signal);
+    }
+}
+
 pub(crate) fn exit_status(raw: i32) -> ExitStatus {
     ExitStatus::from_raw(raw)
 }

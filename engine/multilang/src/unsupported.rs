@@ -32,6 +32,10 @@ pub(crate) fn kill(_: u32) {
     unreachable!("no child starts")
 }
 
+pub(crate) fn signal(_: u32, _: crate::signal::Signal) {
+    unreachable!("no child starts")
+}
+
 pub(crate) fn exit_status(_: i32) -> ExitStatus {
     unreachable!("no child starts")
 }

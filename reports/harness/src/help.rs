@@ -12,6 +12,7 @@ use crate::exit::ExitStatus;
 pub mod heading {
     pub const JOB: &str = "Job";
     pub const JAR: &str = "Jars";
+    pub const KAFKA: &str = "Kafka programs";
     pub const FLUX: &str = "Flux files";
     pub const FAULTS: &str = "Seeds and faults";
     pub const VERDICT: &str = "Verdict";
@@ -19,8 +20,8 @@ pub mod heading {
     pub const OUTPUT: &str = "Output";
     pub const GENERAL: &str = "General";
 
-    pub(super) const ORDER: [&str; 8] =
-        [JOB, JAR, FLUX, FAULTS, VERDICT, EXECUTION, OUTPUT, GENERAL];
+    pub(super) const ORDER: [&str; 9] =
+        [JOB, JAR, KAFKA, FLUX, FAULTS, VERDICT, EXECUTION, OUTPUT, GENERAL];
 }
 
 const HEADING: Style = Style::new().bold().underline();

@@ -11,8 +11,12 @@ use crate::shell;
 const LEFT_OUT: [&str; 9] =
     ["out", "markdown", "sarif", "resume", "case", "junit", "jobs", "quiet", "verbose"];
 
-/// Returns the command line for the subcommand of `matches`, or `None` if that prints JSON.
-pub(super) fn command(mut program: Command, matches: &ArgMatches) -> Option<String> {
+/// Returns the id and the words of each argument that the user has given to the subcommand. Those
+/// after `--` are last.
+pub(super) fn given(
+    mut program: Command,
+    matches: &ArgMatches,
+) -> Option<Vec<(String, Vec<String>)>> {
     program.build();
     let (name, matches) = matches.subcommand()?;
     let command = program.find_subcommand(name)?;
@@ -22,19 +26,22 @@ pub(super) fn command(mut program: Command, matches: &ArgMatches) -> Option<Stri
         .filter(|argument| {
             matches.value_source(argument.get_id().as_str()) == Some(ValueSource::CommandLine)
         });
-    let mut words = vec![name.to_string()];
-    let mut last = Vec::new();
-    for argument in given {
-        match argument.get_long() {
-            None if argument.is_last_set() => last = argument_words(argument, matches),
+    let mut given = Vec::from_iter(given);
+    given.sort_by_key(|argument| argument.is_last_set());
+    let with_words =
+        |argument: &Arg| (argument.get_id().to_string(), argument_words(argument, matches));
+    Some(given.into_iter().map(with_words).collect())
+}
+
+/// Returns the command line for the subcommand of `matches`, or `None` if that prints JSON.
+pub(super) fn command(program: Command, matches: &ArgMatches) -> Option<String> {
+    let mut words = vec![matches.subcommand_name()?.to_string()];
+    for (_, given) in given(program, matches)? {
+        match given.first().and_then(|word| word.strip_prefix("--")) {
             Some("json") => return None,
             Some(option) if LEFT_OUT.contains(&option) => {}
-            _ => words.extend(argument_words(argument, matches)),
+            _ => words.extend(given),
         }
-    }
-    if !last.is_empty() {
-        words.push("--".to_string());
-        words.append(&mut last);
     }
     Some(shell::command(&words))
 }
@@ -46,7 +53,8 @@ fn argument_words(argument: &Arg, matches: &ArgMatches) -> Vec<String> {
         None if argument.is_last_set() => {
             let values = Vec::from_iter(values);
             let words = Vec::from_iter(values.iter().map(String::as_str));
-            hide_arguments("jar.arguments", &words, &mut Secrets::default())
+            let hidden = hide_arguments("jar.arguments", &words, &mut Secrets::default());
+            [vec!["--".to_string()], hidden].concat()
         }
         None => values.collect(),
         Some(option @ ("set" | "against")) => shell::options(option, values.map(Override::from)),

@@ -20,6 +20,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 
+use crate::cli::program::{PROGRAM_KEY, ProgramArgs};
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::panics;
@@ -61,6 +62,8 @@ pub struct CampaignArgs {
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
+    #[command(flatten)]
+    pub program: ProgramArgs,
     /// Plant a bug in every run (see `list --bugs`); may be repeated
     #[arg(long = "bug", value_name = "NAME")]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
@@ -129,6 +132,11 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
         return sweep::merge::merge(args);
     }
     let result = stormglass_harness::campaign::merge::merge(args, &|saved, bugs| {
+        if saved.source == PROGRAM_KEY {
+            return Err(
+                "the shards of a Kafka program cannot be merged; read each one's report".into()
+            );
+        }
         let scenario = Arc::new(Scenario::parse_with(&saved.text, &saved.source, &saved.settings)?);
         let files = Files::of_scenario(&saved.source, &saved.text);
         Ok(Box::new(Job { scenario, files, bugs: super::bugs(bugs)?, registry: registry.clone() }))

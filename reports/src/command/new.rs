@@ -30,6 +30,10 @@ pub struct NewArgs {
     #[arg(long, conflicts_with_all = ["git", "protocol", "python", "sql"])]
     #[arg(help_heading = "Without Rust")]
     pub java: bool,
+    /// An application of Kafka Streams, with Maven and a test for JUnit
+    #[arg(long, conflicts_with_all = ["git", "java", "protocol", "python", "sql"])]
+    #[arg(help_heading = "Without Rust")]
+    pub kafka_streams: bool,
     /// A protocol of your own instead of a topology; it compiles no stream engine
     #[arg(long, help_heading = "In Rust (the default)")]
     pub protocol: bool,
@@ -141,6 +145,16 @@ const JAVA: PlainTemplate = PlainTemplate {
            stormglass run target/job.jar --input orders=orders.jsonl",
 };
 
+const KAFKA_STREAMS: PlainTemplate = PlainTemplate {
+    files: files!("kafka-streams": "README.md", "pom.xml", "orders.jsonl",
+        "src/main/java/example/OrderTotals.java", "src/test/java/example/FaultsIT.java",
+        "src/test/snapshots/rows.txt", "src/test/snapshots/story.txt"),
+    gitignore: "/target\n/stormglass-runs\n",
+    contents: "an application of Kafka Streams, its input, and a test",
+    environment: "with a JDK 17 or later and Maven",
+    next: "mvn verify\n  stormglass run target/app.jar --input orders=orders.jsonl",
+};
+
 /// Names that Rust, Cargo or the dependency on Stormglass already use.
 const RESERVED: &str = "abstract alloc as async await become box break build const continue core \
     crate deps do dyn else enum examples extern false final fn for gen if impl in incremental let \
@@ -158,8 +172,8 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     if args.sql || args.python {
         return plain_project(folder, if args.sql { &SQL } else { &PYTHON });
     }
-    if args.java {
-        return plain_project(folder, &JAVA);
+    if args.java || args.kafka_streams {
+        return plain_project(folder, if args.java { &JAVA } else { &KAFKA_STREAMS });
     }
     check_name(&name)?;
     check_folder(folder)?;

@@ -22,6 +22,7 @@ use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
 
+use crate::cli::program::ProgramArgs;
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, Error, ExitStatus};
@@ -39,6 +40,7 @@ use crate::{files, shell};
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
     /// A .sql script, a project, a .jar, a scenario, a Flux file, or a name from `list`
+    #[arg(required_unless_present = "program", default_value = "", hide_default_value = true)]
     pub scenario: String,
     /// More files of SQL, which run after the first in one session
     #[arg(value_name = "SQL", hide_short_help = true)]
@@ -56,6 +58,8 @@ pub struct RunArgs {
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
+    #[command(flatten)]
+    pub program: ProgramArgs,
     /// Plant a bug (see `list --bugs`); may be repeated
     #[arg(long = "bug", value_name = "NAME")]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]

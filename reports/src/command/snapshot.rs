@@ -17,12 +17,20 @@ const MAX_SHOWN_ROWS: usize = 20;
 const ROWS: &str = "rows.txt";
 const STORY: &str = "story.txt";
 
-fn snapshots(report: &Report<'_>) -> [(&'static str, String); 2] {
-    [(ROWS, snapshot::rows(report.outcome)), (STORY, snapshot::story(report))]
+/// The rows and the story of a run.
+type Snapshots = [String; 2];
+
+fn snapshots(report: &Report<'_>) -> Snapshots {
+    [snapshot::rows(report.outcome), snapshot::story(report)]
 }
 
 pub(super) fn accept(report: &Report<'_>, folder: &Path) -> Result<(), Unwritable> {
-    snapshots(report).iter().try_for_each(|(name, text)| case_file::write(&folder.join(name), text))
+    store(snapshots(report), folder)
+}
+
+pub(super) fn store(texts: Snapshots, folder: &Path) -> Result<(), Unwritable> {
+    let mut files = [ROWS, STORY].into_iter().zip(texts);
+    files.try_for_each(|(name, text)| case_file::write(&folder.join(name), &text))
 }
 
 /// Adds the differences between the run and the stored snapshots, if there are any.
@@ -31,9 +39,21 @@ pub(super) fn compare(
     folder: &Path,
     part: &mut PagePart,
 ) -> Result<(), Diagnostic> {
-    for (name, text) in snapshots(report) {
+    compare_texts(snapshots(report), Some(report), folder, part).map(drop)
+}
+
+/// Like [`compare`], and returns whether they differ. With a `report`, rows are compared by column.
+pub(super) fn compare_texts(
+    texts: Snapshots,
+    report: Option<&Report<'_>>,
+    folder: &Path,
+    part: &mut PagePart,
+) -> Result<bool, Diagnostic> {
+    let mut differs = false;
+    for (name, text) in [ROWS, STORY].into_iter().zip(texts) {
         let path = folder.join(name);
         if !path.exists() {
+            differs = true;
             part.line("snapshot", format!("{} does not exist yet", path.display()));
             continue;
         }
@@ -42,12 +62,13 @@ pub(super) fn compare(
         if old == new {
             continue;
         }
+        differs = true;
         let lines = surplus_lines(&old, &new);
         let how = if lines.is_empty() { " in its order" } else { "" };
         part.line("snapshot", format!("{} differs from this run{how}", path.display()));
         let mut sinks = BTreeMap::new();
         for (line, copies) in lines {
-            let Some(at) = line.find(" {").filter(|_| name == ROWS) else {
+            let Some((at, report)) = line.find(" {").filter(|_| name == ROWS).zip(report) else {
                 part.line(if copies < 0 { "old" } else { "new" }, line);
                 continue;
             };
@@ -62,5 +83,5 @@ pub(super) fn compare(
             part.lines(diff.lines(MAX_SHOWN_ROWS));
         }
     }
-    Ok(())
+    Ok(differs)
 }

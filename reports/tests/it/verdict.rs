@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 use crate::program::Folder;
 
 mod fates;
+#[cfg(feature = "kafka")]
+mod kafka_programs;
 mod mistakes;
 mod progress;
 mod results;

@@ -148,11 +148,15 @@ impl CampaignCommand<'_> {
     }
 
     fn resume_command(&self, folder: &Path) -> String {
-        let mut words = [&["campaign".to_string()], &self.subject_arguments[..]].concat();
+        let end = self.subject_arguments.iter().position(|word| word == "--");
+        let (own, passed_on) =
+            self.subject_arguments.split_at(end.unwrap_or(self.subject_arguments.len()));
+        let mut words = [&["campaign".to_string()], own].concat();
         words.extend(shell::options("seeds", [format!("{:?}", self.seeds)]));
         let shard = self.options.shard;
         words.extend(shell::options("shard", (shard.total > 1).then_some(shard)));
         words.extend(shell::options("resume", [folder.display()]));
+        words.extend_from_slice(passed_on);
         shell::command(&words)
     }
 }

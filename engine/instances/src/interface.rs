@@ -1,0 +1,78 @@
+//! The commands to instances, and their events. Instances are numbered from 0.
+
+use stormglass_sim::time::Instant;
+
+use crate::folder::RunFolder;
+
+/// All that differs between the starts of instances.
+#[derive(Clone, Debug, Default)]
+pub struct Launch {
+    /// The arguments of `main`, or else one line for the shell.
+    pub arguments: Vec<String>,
+    pub variables: Vec<(String, String)>,
+    /// Settings that replace those of Kafka's clients. Only a JVM applies them.
+    pub settings: Vec<(String, String)>,
+    /// System properties of Java.
+    pub properties: Vec<(String, String)>,
+}
+
+#[derive(Clone, Debug)]
+pub enum InstanceCommand {
+    Start(usize, Launch),
+    /// `SIGKILL`. An instance that has exited needs it too, before it starts again.
+    Kill(usize),
+    /// `SIGTERM`.
+    Terminate(usize),
+    Pause(usize),
+    Resume(usize),
+    /// Passes bytes to a connection.
+    Deliver(u64, Vec<u8>),
+    Close(u64),
+}
+
+#[derive(Clone, Debug)]
+pub enum InstanceEvent {
+    /// `address` is the one that the program has asked for.
+    Connected {
+        instance: usize,
+        connection: u64,
+        address: String,
+    },
+    Wrote(u64, Vec<u8>),
+    Closed(u64),
+    /// The status is `None` after a signal.
+    Exited {
+        instance: usize,
+        status: Option<i32>,
+    },
+    /// A line of standard output or standard error.
+    Printed {
+        instance: usize,
+        line: String,
+    },
+    /// A client has taken one of the [`Launch::settings`].
+    TookSetting(String),
+}
+
+/// The instances of one run. Dropping them kills them.
+pub trait Instances {
+    fn folder(&self) -> &RunFolder;
+    /// Returns the port of loopback at which an instance reaches the simulator.
+    fn port(&self, instance: usize) -> u16;
+    /// Returns the wall clock at the start of the run, in milliseconds since 1970.
+    fn epoch(&self) -> i64;
+    /// Takes a command for the present instant.
+    fn execute(&mut self, command: InstanceCommand);
+    /// Returns the earliest time at which an instance can act by itself.
+    fn next_wake(&self, now: Instant) -> Instant;
+    /// Lets the instances run from `now`, until one acts and at most until `until`. Returns that
+    /// time and the events.
+    ///
+    /// # Errors
+    /// If the run cannot continue, with the reason and its remedy.
+    fn advance(
+        &mut self,
+        now: Instant,
+        until: Instant,
+    ) -> Result<(Instant, Vec<InstanceEvent>), String>;
+}

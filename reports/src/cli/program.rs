@@ -1,0 +1,89 @@
+//! Arguments for Kafka programs.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use stormglass_harness::help::heading::KAFKA;
+use stormglass_harness::values;
+use stormglass_sim::time::Span;
+
+use super::script::input;
+
+/// The key that only the case of a program has, and the source of its saved campaign.
+pub(crate) const PROGRAM_KEY: &str = "kafka-program";
+const GUARANTEES: [&str; 3] = ["exactly-once", "at-least-once", "at-most-once"];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct ProgramArgs {
+    /// Run this shell command in real time, in place of a jar
+    ///
+    /// It finds Kafka in KAFKA_BOOTSTRAP_SERVERS. It is not confined, and its runs need not repeat.
+    #[arg(long, value_name = "COMMAND", help_heading = KAFKA, hide_short_help = true)]
+    pub program: Option<String>,
+    /// Number of instances [default: 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9))]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub instances: Option<u8>,
+    /// Number of partitions of each topic [default: 3]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub partitions: Option<u32>,
+    /// The promise [default: exactly-once for a sink with transactions, else at-least-once]
+    #[arg(long, value_name = "NAME", value_parser = GUARANTEES)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub guarantee: Option<String>,
+    /// Take the key of each record of an input from a field of its value; may be repeated
+    #[arg(long = "key-field", value_name = "TOPIC=FIELD", value_parser = pair)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub key_fields: Vec<(String, String)>,
+    /// Write the values of an input in Avro, and register this schema; may be repeated
+    #[arg(long = "avro-schema", value_name = "TOPIC=FILE", value_parser = input)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub avro_schemas: Vec<(String, PathBuf)>,
+    /// Compare the last value of each key of this sink [default: learned]; may be repeated
+    #[arg(long = "table", value_name = "SINK", help_heading = KAFKA, hide_short_help = true)]
+    pub tables: Vec<String>,
+    /// Compare all rows of this sink [default: learned]; may be repeated
+    #[arg(long = "stream", value_name = "SINK", help_heading = KAFKA, hide_short_help = true)]
+    pub streams: Vec<String>,
+    /// Do not compare a sink, or a part of rows such as value.host or out:key; may be repeated
+    #[arg(long = "ignore", value_name = "NAME", help_heading = KAFKA, hide_short_help = true)]
+    pub ignored: Vec<String>,
+    /// Take the lines of this file as the sink `effects` [default: the file in STORMGLASS_EFFECTS]
+    #[arg(long, value_name = "FILE", help_heading = KAFKA, hide_short_help = true)]
+    pub effects: Option<String>,
+    /// Take printed lines that contain this text as the sink `effects`
+    #[arg(long, value_name = "TEXT", help_heading = KAFKA, hide_short_help = true)]
+    pub printed: Option<String>,
+    /// Set a variable of the environment; may be repeated
+    ///
+    /// Here, in arguments and in settings, {broker}, {registry}, {instance}, {disk} and {effects}
+    /// are replaced.
+    #[arg(long = "env", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub variables: Vec<(String, String)>,
+    /// Replace a setting of a jar's Kafka clients; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub kafka_config: Vec<(String, String)>,
+    /// Set a system property of a jar; may be repeated
+    #[arg(long = "property", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub properties: Vec<(String, String)>,
+    /// For a command that knows only one address: listen at this port, for one instance
+    #[arg(long, value_name = "N", requires = "program", conflicts_with = "instances")]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub port: Option<u16>,
+    /// Time without output after which the program is done [default: 65s; for a command 5s]
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub quiet_time: Option<Span>,
+    /// Inject only this fault, e.g. "crash any at 2s on commit for 1s", or `none`; may be repeated
+    #[arg(long = "fault", value_name = "FAULT", help_heading = KAFKA, hide_short_help = true)]
+    pub faults: Vec<String>,
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write a name, `=` and a value")?;
+    Ok((name.into(), value.into()))
+}

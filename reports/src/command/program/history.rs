@@ -1,0 +1,163 @@
+//! The history of a run: all of it, the events that explain a failure, and its stable story.
+
+use std::collections::BTreeSet;
+
+use stormglass_kafka_wire::events::{BrokerEvent, Position, ProducerKind};
+use stormglass_programs::judge::JudgedRun;
+use stormglass_programs::outcome::{HistoryEntry, ProgramEvent, ProgramOutcome};
+use stormglass_programs::plan::Arrival;
+
+use crate::page::{Table, Terminal};
+use crate::text::words::{instant, plural, unless_empty};
+
+/// Number of requests of its victim that are shown before a fault.
+const REQUESTS_BEFORE_FAULT: usize = 4;
+/// Maximum number of other events of one kind in an explanation.
+const MAX_OF_A_KIND: usize = 6;
+
+pub(super) fn instance(entry: &HistoryEntry) -> String {
+    entry.instance.map_or(String::new(), |instance| format!("instance-{}", instance + 1))
+}
+
+fn place(Position { topic, partition, .. }: &Position) -> String {
+    format!("{topic}-{partition}")
+}
+
+fn request(event: &BrokerEvent) -> String {
+    match event {
+        BrokerEvent::Appended { first, records, producer, resent } => {
+            let how = match (producer, resent) {
+                (ProducerKind::Transactional, _) => ", in a transaction".to_string(),
+                (_, 1..) => format!(", {resent} of them again"),
+                _ => String::new(),
+            };
+            format!(
+                "writes {} to {} at offset {}{how}",
+                plural(*records, "record"),
+                place(first),
+                first.offset
+            )
+        }
+        BrokerEvent::Fetched { first, end } => {
+            format!("fetches offsets {}..{end} of {}", first.offset, place(first))
+        }
+        BrokerEvent::BeganAtEnd { first } => {
+            format!("has no offset for {}, and begins at its end, {}", place(first), first.offset)
+        }
+        BrokerEvent::UnknownTopic { topic } => format!("asks for `{topic}`, which does not exist"),
+        BrokerEvent::Committed { next, in_transaction, .. } => {
+            let how = if *in_transaction { ", in a transaction" } else { "" };
+            format!("commits offset {} of {}{how}", next.offset, place(next))
+        }
+        BrokerEvent::TransactionEnded { is_committed: true } => "commits its transaction".into(),
+        BrokerEvent::TransactionEnded { is_committed: false } => "aborts its transaction".into(),
+        BrokerEvent::Joining { group, reason, .. } => {
+            format!("asks to join `{group}`{}", unless_empty(": ", reason, ""))
+        }
+        BrokerEvent::Joined { group, generation, .. } => {
+            format!("joins generation {generation} of `{group}`")
+        }
+        BrokerEvent::Synced { group } => format!("gets its assignment in `{group}`"),
+        BrokerEvent::Left { group, reason, .. } => {
+            format!("leaves `{group}`{}", unless_empty(": ", reason, ""))
+        }
+        BrokerEvent::Expired { group, .. } => format!("a member times out of `{group}`"),
+        BrokerEvent::Refused { request, error } => format!("{request} fails with {error}"),
+        BrokerEvent::Unsupported { what } => format!("not simulated: {what}"),
+    }
+}
+
+fn describe(entry: &HistoryEntry, run: &ProgramOutcome) -> String {
+    match &entry.event {
+        ProgramEvent::Started => "starts".into(),
+        ProgramEvent::Exited { status: Some(status) } => format!("exits with status {status}"),
+        ProgramEvent::Exited { status: None } => "ends by a signal".into(),
+        ProgramEvent::InputBegan if run.plan.arrival == Arrival::Burst => {
+            "all input arrives".into()
+        }
+        ProgramEvent::InputBegan => "the input begins".into(),
+        ProgramEvent::Fault(index) => format!("FAULT {}", run.plan.faults[*index]),
+        ProgramEvent::FaultEnded(index) => format!("the {} ends", run.plan.faults[*index].kind),
+        ProgramEvent::Error(line) => format!("prints: {line}"),
+        ProgramEvent::Broker(event) => request(event),
+    }
+}
+
+pub(super) fn table(run: &ProgramOutcome, indexes: impl IntoIterator<Item = usize>) -> Table {
+    let mut table = Table::default().numbers(&["time"]).texts(&["process", "event"]);
+    for entry in indexes.into_iter().filter_map(|index| run.history.get(index)) {
+        table.row([instant(entry.at), instance(entry), describe(entry, run)]);
+    }
+    table
+}
+
+pub(super) fn timeline(run: &ProgramOutcome) -> String {
+    table(run, 0..run.history.len()).render(0, Terminal::of_stdout())
+}
+
+/// Lists the lives of instances and the faults, without the times, which any change would shift.
+pub(super) fn story(run: &ProgramOutcome) -> String {
+    let is_told = |entry: &&HistoryEntry| {
+        matches!(
+            entry.event,
+            ProgramEvent::Fault(_) | ProgramEvent::Started | ProgramEvent::Exited { .. }
+        )
+    };
+    let line = |entry: &HistoryEntry| format!("{} {}\n", instance(entry), describe(entry, run));
+    run.history.iter().filter(is_told).map(line).collect()
+}
+
+/// Selects each fault with the requests before it, the first events of groups and processes after
+/// the input has begun, the first fetches that repeat, and the request of the first surplus row.
+pub(super) fn explanation(
+    JudgedRun { outcome: run, finding, .. }: &JudgedRun,
+    is_whole: bool,
+) -> Table {
+    if is_whole {
+        return table(run, 0..run.history.len());
+    }
+    let began = run.history.iter().position(|entry| entry.event == ProgramEvent::InputBegan);
+    let mut shown = BTreeSet::from_iter(began);
+    let (mut kinds, mut fetched) = (Vec::new(), Vec::<(&Position, u64)>::new());
+    for (index, entry) in run.history.iter().enumerate().skip(began.unwrap_or(0)) {
+        let kind = match &entry.event {
+            ProgramEvent::Fault(_) => {
+                let before =
+                    (0..index).rev().filter(|other| run.history[*other].instance == entry.instance);
+                shown.extend(before.take(REQUESTS_BEFORE_FAULT).chain([index]));
+                continue;
+            }
+            ProgramEvent::Broker(BrokerEvent::Fetched { first, end }) => {
+                let is_repeated = fetched
+                    .iter()
+                    .any(|(other, end)| place(other) == place(first) && *end > first.offset);
+                fetched.retain(|(other, _)| place(other) != place(first));
+                fetched.push((first, *end));
+                is_repeated.then_some("fetch")
+            }
+            ProgramEvent::Broker(BrokerEvent::Appended { resent, .. }) => {
+                (*resent > 0).then_some("retry")
+            }
+            ProgramEvent::Broker(BrokerEvent::Left { .. } | BrokerEvent::Expired { .. }) => {
+                Some("leave")
+            }
+            ProgramEvent::Broker(BrokerEvent::BeganAtEnd { .. }) => Some("reset"),
+            ProgramEvent::Broker(BrokerEvent::Joined { .. }) => Some("join"),
+            ProgramEvent::Broker(BrokerEvent::Refused { .. }) => Some("refusal"),
+            ProgramEvent::Broker(_) => None,
+            ProgramEvent::Error(_) => Some("error"),
+            _ => Some("life"),
+        };
+        if let Some(kind) =
+            kind.filter(|kind| kinds.iter().filter(|it| *it == kind).count() < MAX_OF_A_KIND)
+        {
+            kinds.push(kind);
+            shown.insert(index);
+        }
+    }
+    for sink in finding.iter().flat_map(|finding| &finding.sink) {
+        let surplus = sink.difference.repeated.iter().chain(&sink.difference.unexpected);
+        shown.extend(surplus.filter_map(|row| row.written).min());
+    }
+    table(run, shown)
+}

@@ -1,0 +1,179 @@
+//! Kafka programs with real clients. Their sources are in `tests/programs`.
+
+use std::io::Write;
+
+use crate::program::{Folder, ProgramOutput};
+
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
+const RELEASES: [&str; 2] = ["3.9.1", "4.4.0"];
+const EXACTLY_ONCE: &str = "--guarantee exactly-once";
+
+struct Project {
+    folder: Folder,
+    clients: String,
+}
+
+impl Project {
+    /// Returns `None` without the clients, and says that the test is skipped.
+    fn new(test: &str, records: u64) -> Option<Project> {
+        let Ok(clients) = std::env::var("STORMGLASS_TEST_KAFKA") else {
+            assert!(std::env::var_os("STORMGLASS_SKIP_NOTHING").is_none(), "see .ci/kafka");
+            // The harness hides the output of `eprintln!`.
+            _ = writeln!(std::io::stderr(), "skipped: a test needs Kafka's clients; see .ci/kafka");
+            return None;
+        };
+        let folder = Folder::new(test);
+        let line = |n| format!("{{\"key\": \"k{n}\", \"value\": \"v{}\"}}\n", n * n % 13);
+        folder.write("in.jsonl", &String::from_iter((1..=records).map(line)));
+        let built = folder.shell(&format!(
+            "set -e; PATH=${{JAVA_HOME:+$JAVA_HOME/bin:}}$PATH; cp '{SOURCES}/copier.py' .
+             javac -J-XX:TieredStopAtLevel=1 -cp '{clients}/3.9.1/*' -d c '{SOURCES}'/*.java
+             jar cf app.jar -C c ."
+        ));
+        assert_eq!(built.code, Some(0), "{}", built.err);
+        Some(Project { folder, clients })
+    }
+
+    fn stormglass(&self, arguments: &str) -> ProgramOutput {
+        let (cache, python) = (env!("CARGO_TARGET_TMPDIR"), format!("{}/python", self.clients));
+        let output = self.folder.shell(&format!(
+            "export XDG_CACHE_HOME='{cache}' PYTHONPATH='{python}'\nstormglass -q {arguments}"
+        ));
+        println!("stormglass {arguments}\n{}{}", output.out, output.err);
+        output
+    }
+
+    /// `program` is a class and its arguments.
+    fn java(&self, command: &str, release: &str, program: &str) -> ProgramOutput {
+        let (class, arguments) = program.split_once(' ').unwrap_or((program, ""));
+        let jars = format!("app.jar --class {class} --class-path '{}/{release}'", self.clients);
+        self.stormglass(&format!("{command} {jars} --input in=in.jsonl -- {arguments}"))
+    }
+
+    fn python(&self, command: &str, arguments: &str) -> ProgramOutput {
+        let program = format!("--program 'python3 copier.py {arguments}'");
+        self.stormglass(&format!("{command} {program} --input in=in.jsonl"))
+    }
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn a_kill_between_two_commits_is_found_and_explained() {
+    let Some(project) = Project::new("kafka-kill", 12) else { return };
+    let fault = "--fault 'crash any at 0s on end-transaction nth 3 for 1s'";
+    let run =
+        project.java(&format!("run {fault} --case a.json --html a.html"), "4.4.0", "Copy outside");
+    assert_eq!(run.code, Some(1));
+    assert!(project.folder.read("a.html").contains("offsets are committed outside it"));
+    let explained = project.stormglass("explain a.json").out;
+    let lines = explained.lines().filter(|line| !line.contains("digest"));
+    insta::assert_snapshot!(Vec::from_iter(lines).join("\n"));
+    assert!(project.stormglass("replay a.json").err.contains("add --allow-programs"));
+}
+
+#[test]
+fn mistakes_in_the_options_are_refused() {
+    let folder = Folder::new("kafka-options");
+    folder.write("in.jsonl", "a\n");
+    let errors = [
+        "--set input.rate=5/s",
+        "--fault 'bit-rot any at 1s'",
+        "--fault 'crash any at 1s on comit for 1s'",
+        "--key-field other=id",
+        "--key-field in=id",
+        "--env DB_PASSWORD=abcdefgh",
+        "--effects ../lines",
+        "--class Main",
+    ];
+    let errors = errors.map(|options| {
+        let output = folder
+            .shell(&format!("stormglass -q run --program true --input in=in.jsonl {options}"));
+        assert_eq!(output.code, Some(64), "{options}");
+        output.err
+    });
+    insta::assert_snapshot!(errors.concat());
+}
+
+#[test]
+fn a_program_that_does_not_connect_is_started_once_and_leaves_nothing() {
+    let folder = Folder::new("kafka-unconnected");
+    folder.write("in.jsonl", "a\n");
+    let program = "sleep 600 >/dev/null 2>&1 & echo $! >> started; echo no broker";
+    let output =
+        folder.shell(&format!("stormglass campaign --program '{program}' --input in=in.jsonl"));
+    assert_eq!(output.code, Some(2));
+    assert!(output.out.contains("has not connected") && output.out.contains("  no broker\n"));
+    assert_eq!(folder.read("started").lines().count(), 1);
+    assert!(!folder.shell("ps -o stat= -p $(cat started)").out.contains('S'));
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn mistakes_on_the_jvm_are_found_and_named() {
+    let Some(project) = Project::new("kafka-mistakes", 200) else { return };
+    let mistakes = [
+        ("Counts field", "", "state-without-changelog"),
+        ("Counts unlogged", "", "state-without-changelog"),
+        ("Counts unshuffled", "", "missing-repartition"),
+        ("Copy last-offset", "", "last-offset-committed"),
+        ("Copy outside", "", "offsets-outside-transaction"),
+        ("Copy plain pool auto-commit", "", "commit-before-effect"),
+        ("Copy plain no-idempotence", EXACTLY_ONCE, "retry-without-idempotence"),
+        ("Copy plain slow", "", "rebalance-loop"),
+    ];
+    for ((program, options, cause), release) in mistakes.into_iter().zip(RELEASES.iter().cycle()) {
+        let campaign = project.java(&format!("campaign --no-shrink {options}"), release, program);
+        assert!(campaign.code == Some(1) && campaign.out.contains(&format!("app: {cause}")));
+    }
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn right_programs_hold_and_repeat_in_a_cold_jvm() {
+    let Some(project) = Project::new("kafka-right", 200) else { return };
+    let programs = [
+        "Counts table",
+        "Counts processor",
+        "Copy",
+        "Copy plain pool",
+        "Copy plain slow small-polls",
+    ];
+    for (number, (program, release)) in programs.iter().zip(RELEASES.iter().cycle()).enumerate() {
+        // The references warm up four JVMs at most.
+        let rows = [1, 6].map(|jobs| {
+            let command = format!("campaign --seeds 8 --jobs {jobs} --out {number}-{jobs}");
+            assert_eq!(project.java(&command, release, program).code, Some(0));
+            project.folder.read(&format!("{number}-{jobs}/rows.jsonl"))
+        });
+        assert_eq!(rows[0], rows[1]);
+    }
+}
+
+#[test]
+#[ignore = "slow: a minute"]
+fn a_case_of_a_jar_shrinks_and_replays() {
+    let Some(project) = Project::new("kafka-shrink", 40) else { return };
+    let faults = "--fault 'reset instance-1 at 1s' --fault 'crash any at 9s on produce for 1s'";
+    project.java(&format!("run {faults} {EXACTLY_ONCE} --case a.json"), "3.9.1", "Copy plain");
+    assert_eq!(project.stormglass("shrink a.json --allow-programs").code, Some(1));
+    let replay = project.stormglass("replay a.min.case.json --allow-programs").out;
+    assert!(replay.contains("reproduced: same digest") && !replay.contains("reset"));
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn mistakes_in_python_are_found_and_named() {
+    let Some(project) = Project::new("kafka-python", 40) else { return };
+    let mistakes = [
+        ("plain pool auto-commit", "", "commit-before-effect"),
+        ("plain no-idempotence", EXACTLY_ONCE, "retry-without-idempotence"),
+        ("plain slow", "", "rebalance-loop"),
+    ];
+    for (arguments, options, cause) in mistakes {
+        let campaign = project.python(&format!("campaign -j 10 --no-shrink {options}"), arguments);
+        assert!(campaign.code == Some(1) && campaign.out.contains(&format!("copier: {cause}")));
+    }
+    for arguments in ["", "plain pool", "plain slow small-polls"] {
+        assert_eq!(project.python("campaign -j 10", arguments).code, Some(0));
+    }
+}

@@ -1,0 +1,128 @@
+//! A program with its input and its promise, as a case stores it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use stormglass_sim::settings::check_range;
+use stormglass_sim::time::Span;
+
+use crate::rows::Shape;
+
+/// The earliest wall clock of a JVM at the start of a run: 2026-01-01, in milliseconds since 1970.
+pub(crate) const EPOCH: i64 = 1_767_225_600_000;
+/// Maximum number of instances, including those that a fault adds.
+pub const MAX_INSTANCES: usize = 12;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", rename_all_fields = "kebab-case")]
+pub enum Executable {
+    /// Runs on the virtual clock. The first jar names the main class, unless `class` does.
+    Jar {
+        class_path: Vec<String>,
+        class: Option<String>,
+        arguments: Vec<String>,
+        /// Settings that replace those of Kafka's clients.
+        settings: BTreeMap<String, String>,
+        /// System properties.
+        properties: BTreeMap<String, String>,
+        /// Folders in which it may write, besides that of the run.
+        open_folders: Vec<String>,
+    },
+    /// A line for the shell, which runs in real time. With a `port` there is one instance.
+    Command { line: String, port: Option<u16> },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Guarantee {
+    AtMostOnce,
+    AtLeastOnce,
+    ExactlyOnce,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct InputTopic {
+    pub topic: String,
+    /// The name of the file, for errors.
+    pub file: String,
+    pub lines: Vec<String>,
+    /// The field of each value that is its key.
+    pub key_field: Option<String>,
+    /// The schema with which values are written in Avro, for the registry.
+    pub avro_schema: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct ProgramJob {
+    pub name: String,
+    pub executable: Executable,
+    pub variables: BTreeMap<String, String>,
+    pub inputs: Vec<InputTopic>,
+    pub instances: usize,
+    /// Number of partitions of each topic whose creator names none.
+    pub partitions: u32,
+    /// `None` to take it from the requests: exactly once for a sink with transactions.
+    pub guarantee: Option<Guarantee>,
+    /// The sinks whose shape the user has stated.
+    pub shapes: BTreeMap<String, Shape>,
+    /// Sinks, and parts of rows, that are not compared.
+    pub ignored: Vec<String>,
+    /// A relative path, whose lines are effects.
+    pub effects_file: Option<String>,
+    /// Printed lines with this text are effects.
+    pub printed: Option<String>,
+    /// Replaces [`Timing::quiet`].
+    pub quiet_millis: Option<u64>,
+}
+
+/// The lengths of the phases of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct Timing {
+    /// Maximum time until the program reads its input.
+    pub startup: Span,
+    /// Time over which the input arrives.
+    pub input: Span,
+    /// Maximum length of a pause or a partition.
+    pub outage: Span,
+    /// Time without output after which a program that has read all is taken to be done.
+    pub quiet: Span,
+    /// Time without progress after which a run ends.
+    pub patience: Span,
+}
+
+impl ProgramJob {
+    /// Checks the numbers of a job, which a user may have edited in a case.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        const MAX_QUIET: Span = Span::hours(24);
+        check_range("instances", self.instances as u64, 1..=MAX_INSTANCES as u64)?;
+        check_range("partitions", self.partitions, 1..=1_000)?;
+        let quiet = self.quiet_millis.unwrap_or(1);
+        Ok(check_range("quiet-millis", quiet, 1..=MAX_QUIET.as_millis() as u64)?)
+    }
+
+    /// Whether a run is a function of its plan.
+    pub fn is_repeatable(&self) -> bool {
+        matches!(self.executable, Executable::Jar { .. })
+    }
+
+    /// Whether the program needs a certain port, so that one instance runs at a time.
+    pub fn has_fixed_port(&self) -> bool {
+        matches!(self.executable, Executable::Command { port: Some(_), .. })
+    }
+
+    /// On the virtual clock, the times outlast Kafka's default timeouts. Real time is dearer.
+    pub fn timing(&self) -> Timing {
+        let seconds =
+            if self.is_repeatable() { [120, 60, 70, 65, 420] } else { [40, 8, 12, 5, 75] };
+        let [startup, input, outage, quiet, patience] = seconds.map(Span::secs);
+        let quiet = self.quiet_millis.map_or(quiet, Span::millis);
+        Timing { startup, input, outage, quiet, patience: patience.max(quiet.scale(3, 1)) }
+    }
+
+    /// Returns the path of the file of effects in the folder of a run.
+    pub(crate) fn effects_path(&self) -> &str {
+        self.effects_file.as_deref().unwrap_or("effects")
+    }
+}

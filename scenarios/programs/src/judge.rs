@@ -1,0 +1,226 @@
+//! The verdict on a run: its rows against those of the reference, under the promise of each sink.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use stormglass_runner::signature::Signature;
+use stormglass_runner::verdict::Verdict;
+
+use crate::cause::Cause;
+use crate::job::Guarantee;
+use crate::outcome::{Ending, ProgramOutcome, Standing};
+use crate::reference::{Reference, SinkRule};
+use crate::rows::{Difference, Parts, Shape};
+
+#[cfg(test)]
+mod tests;
+
+/// A broken promise.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ProgramFinding {
+    pub cause: Cause,
+    /// `None` if the program has not come to its end.
+    pub sink: Option<WrongSink>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct WrongSink {
+    pub name: String,
+    pub shape: Shape,
+    pub guarantee: Guarantee,
+    /// Only the differences that the guarantee forbids.
+    pub difference: Difference,
+}
+
+/// A reason why a run does not hold, although nothing is known to be wrong.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Doubt {
+    /// See its ending.
+    Incomplete,
+    NoOutput,
+    /// These parts of a sink differ among runs without faults.
+    DependsOnTiming(String, Parts),
+    /// The sink has rows only in this run, as one for dead letters may.
+    NewSink(String),
+    NoFaultTookEffect,
+    /// The compared parts of this sink are equal in all rows, so a repeat could hide a loss.
+    RowsAlike(String),
+    /// Records came again, and the run without faults that shows the effect has not ended.
+    RepeatsUnknown,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct JudgedRun {
+    pub outcome: ProgramOutcome,
+    pub finding: Option<ProgramFinding>,
+    pub doubt: Option<Doubt>,
+    /// The sinks whose accumulating parts were not compared, since records were delivered again.
+    pub excused: BTreeSet<String>,
+}
+
+impl ProgramFinding {
+    pub fn signature(&self) -> Signature {
+        let invariant = match (&self.cause, &self.sink) {
+            (Cause::Unknown, None) => "progress",
+            (Cause::Unknown, Some(_)) => "wrong-rows",
+            (cause, _) => cause.name(),
+        };
+        let component = self.sink.as_ref().map(|sink| sink.name.clone()).unwrap_or_default();
+        Signature { invariant: invariant.to_string(), component, phase: String::new() }
+    }
+}
+
+/// Two groups that read one topic fetch its records twice even without faults.
+fn has_repeats(run: &ProgramOutcome, calm: &ProgramOutcome) -> bool {
+    run.deliveries.repeated > calm.deliveries.repeated || run.resent() > 0
+}
+
+impl SinkRule {
+    fn has_only_alike_rows(&self) -> bool {
+        let compared = BTreeSet::from_iter(self.rows.iter().map(|row| self.compared_parts(row)));
+        self.rows.len() > 1 && compared.len() == 1
+    }
+
+    /// Whether the guarantee lets the accumulating parts of this run differ.
+    fn excuses(&self, run: &ProgramOutcome, calm: &ProgramOutcome) -> bool {
+        !self.accumulating.is_empty()
+            && match self.guarantee {
+                Guarantee::ExactlyOnce => false,
+                Guarantee::AtLeastOnce => has_repeats(run, calm),
+                Guarantee::AtMostOnce => run.faults().next().is_some(),
+            }
+    }
+
+    /// Returns the differences that the guarantee forbids.
+    fn violations(&self, sink: &str, run: &ProgramOutcome, calm: &ProgramOutcome) -> Difference {
+        let (rows, is_excused) = (self.shape.view(run.rows(sink)), self.excuses(run, calm));
+        let mut difference = match is_excused {
+            false => Difference::between(&Vec::from_iter(&self.rows), &rows, &self.left_out),
+            true => {
+                let is_floor = self.guarantee == Guarantee::AtLeastOnce;
+                let expected =
+                    Vec::from_iter(if is_floor { &self.lasting_rows } else { &self.rows });
+                let left_out = &self.left_out | &self.accumulating;
+                let mut difference = Difference::between(&expected, &rows, &left_out);
+                let may_differ = self.gains_rows || !is_floor || expected.len() < self.rows.len();
+                difference.unexpected.retain(|_| !may_differ);
+                difference
+            }
+        };
+        match self.guarantee {
+            Guarantee::ExactlyOnce => {}
+            Guarantee::AtLeastOnce if difference.missing.is_empty() => difference.repeated.clear(),
+            Guarantee::AtLeastOnce => difference.repeated.retain(|_| run.deliveries.repeated == 0),
+            Guarantee::AtMostOnce => difference.missing.clear(),
+        }
+        difference
+    }
+}
+
+impl JudgedRun {
+    /// Judges a run without faults that cannot be a reference. Returns `None` if it can.
+    pub(crate) fn of_unfit_reference(outcome: &ProgramOutcome) -> Option<JudgedRun> {
+        let is_harmed = !outcome.is_complete() || outcome.deliveries.repeated > 0;
+        let cause = Cause::rebalance_loop(outcome).filter(|_| is_harmed);
+        let finding = cause.map(|cause| ProgramFinding { cause, sink: None });
+        let doubt = match outcome.is_complete() {
+            false => Some(Doubt::Incomplete),
+            true => outcome.sinks.is_empty().then_some(Doubt::NoOutput),
+        };
+        let is_unfit = finding.is_some() || doubt.is_some();
+        is_unfit.then(|| JudgedRun {
+            outcome: outcome.clone(),
+            finding,
+            doubt,
+            excused: BTreeSet::new(),
+        })
+    }
+
+    pub fn verdict(&self) -> Verdict {
+        let failures = self.finding.iter().map(|_| Verdict::Broken);
+        Verdict::of(failures.chain(self.doubt.iter().map(|_| Verdict::CouldNotJudge)))
+    }
+
+    pub fn signature(&self) -> Option<Signature> {
+        self.finding.as_ref().map(ProgramFinding::signature)
+    }
+}
+
+impl Reference {
+    pub(crate) fn standing(&self, run: &ProgramOutcome) -> Standing {
+        let violations =
+            self.rules.iter().map(|(sink, rule)| rule.violations(sink, run, &self.run));
+        let violations = Vec::from_iter(violations.filter(|found| !found.is_empty()));
+        let lags = |run: &ProgramOutcome| run.deliveries.lags.iter().any(|lag| *lag > 0);
+        if violations.is_empty() {
+            Standing::AsExpected
+        } else if lags(run)
+            && !lags(&self.run)
+            && violations.iter().any(|it| !it.missing.is_empty())
+        {
+            Standing::Pending
+        } else {
+            Standing::Different
+        }
+    }
+
+    pub fn judge(&self, outcome: ProgramOutcome) -> JudgedRun {
+        let excused = self.rules.iter().filter(|(_, rule)| rule.excuses(&outcome, &self.run));
+        let excused = excused.map(|(sink, _)| sink.clone()).collect();
+        JudgedRun { finding: self.finding(&outcome), doubt: self.doubt(&outcome), excused, outcome }
+    }
+
+    fn finding(&self, run: &ProgramOutcome) -> Option<ProgramFinding> {
+        let finding = |name: &String, difference, cause| {
+            let SinkRule { shape, guarantee, .. } = self.rules[name];
+            ProgramFinding {
+                cause,
+                sink: Some(WrongSink { name: name.clone(), shape, guarantee, difference }),
+            }
+        };
+        if let Some((sink, difference)) = &self.split_state {
+            return Some(finding(sink, difference.clone(), Cause::MissingRepartition));
+        }
+        if run.ending == Ending::Stalled {
+            return Some(ProgramFinding { cause: Cause::of_stall(run), sink: None });
+        }
+        self.rules.iter().filter(|_| run.is_complete()).find_map(|(sink, rule)| {
+            let difference =
+                Some(rule.violations(sink, run, &self.run)).filter(|found| !found.is_empty())?;
+            if !difference.unexpected.is_empty() && self.lacks_repeats(rule, run) {
+                return None;
+            }
+            let cause = Cause::of_difference(&difference, rule, run, &self.run);
+            Some(finding(sink, difference, cause))
+        })
+    }
+
+    fn lacks_repeats(&self, rule: &SinkRule, run: &ProgramOutcome) -> bool {
+        !self.knows_repeats
+            && rule.guarantee == Guarantee::AtLeastOnce
+            && has_repeats(run, &self.run)
+    }
+
+    fn doubt(&self, run: &ProgramOutcome) -> Option<Doubt> {
+        let new_sink = run
+            .sinks
+            .keys()
+            .find(|sink| !self.run.sinks.contains_key(*sink) && !self.ignored.contains(sink));
+        let alike = self.rules.iter().find(|(_, rule)| rule.has_only_alike_rows());
+        if !run.is_complete() {
+            Some(Doubt::Incomplete)
+        } else if let Some((sink, parts)) = self.unstable.first_key_value() {
+            Some(Doubt::DependsOnTiming(sink.clone(), parts.clone()))
+        } else if let Some(sink) = new_sink {
+            Some(Doubt::NewSink(sink.clone()))
+        } else if let Some((sink, _)) = alike.filter(|_| has_repeats(run, &self.run)) {
+            Some(Doubt::RowsAlike(sink.clone()))
+        } else if !self.knows_repeats && self.standing(run) != Standing::AsExpected {
+            Some(Doubt::RepeatsUnknown)
+        } else {
+            let is_vacuous = !run.plan.faults.is_empty() && run.faults().next().is_none();
+            is_vacuous.then_some(Doubt::NoFaultTookEffect)
+        }
+    }
+}

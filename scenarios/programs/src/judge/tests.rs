@@ -1,0 +1,145 @@
+//! References and verdicts from given rows. A row is `KEY:VALUE`, and commas part its words.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_sim::time::Instant;
+
+use super::Doubt;
+use crate::job::{Executable, Guarantee, ProgramJob};
+use crate::outcome::{Deliveries, Ending, ProgramOutcome, Standing};
+use crate::plan::ProgramPlan;
+use crate::reference::{Reference, ReferenceRuns};
+use crate::rows::{Parts, Row, Shape};
+
+fn job(guarantee: Guarantee) -> ProgramJob {
+    ProgramJob {
+        name: "job".into(),
+        executable: Executable::Command { line: "job".into(), port: None },
+        variables: BTreeMap::new(),
+        inputs: Vec::new(),
+        instances: 2,
+        partitions: 3,
+        guarantee: Some(guarantee),
+        shapes: BTreeMap::new(),
+        ignored: Vec::new(),
+        effects_file: None,
+        printed: None,
+        quiet_millis: None,
+    }
+}
+
+/// Returns a run that has committed all, and has fetched `repeated` records twice.
+fn run(rows: &str, repeated: u64) -> ProgramOutcome {
+    let rows = rows.split(' ').zip(0..).map(|(row, at)| {
+        let (key, value) = row.split_once(':').unwrap();
+        Row { key: key.into(), value: value.into(), written: Some(at) }
+    });
+    ProgramOutcome {
+        plan: ProgramPlan::calm(&job(Guarantee::ExactlyOnce), 0),
+        ending: Ending::Quiet,
+        ended: Instant::ZERO,
+        digest: String::new(),
+        history: Vec::new(),
+        sinks: BTreeMap::from([("out".to_string(), rows.collect())]),
+        deliveries: Deliveries { repeated, lags: vec![0], ..Deliveries::default() },
+        last_lines: Vec::new(),
+        has_whole_keys: false,
+        missing_topics: BTreeSet::new(),
+        taken_settings: BTreeSet::new(),
+    }
+}
+
+fn learn(guarantee: Guarantee, rows: [&str; 4]) -> Reference {
+    let [even, shifted, burst, doubled] = rows.map(|rows| run(rows, 0));
+    let lagging = burst.clone();
+    Reference::learn(&job(guarantee), ReferenceRuns { even, shifted, burst, lagging, doubled })
+}
+
+fn verdict(reference: &Reference, rows: &str, repeated: u64) -> String {
+    let judged = reference.judge(run(rows, repeated));
+    judged.signature().map_or(judged.verdict().label().into(), |signature| signature.invariant)
+}
+
+const COPY: [&str; 4] = ["a:x,1 b:y,2", "a:x,3 b:y,4", "b:y,5 a:x,6", "a:x,1 a:x,2 b:y,3 b:y,4"];
+const COUNT: [&str; 4] = ["a:1 b:1 a:2", "a:1 b:1 a:2", "a:2 b:1", "a:2 b:2 a:4"];
+
+#[test]
+fn parts_that_follow_the_clock_are_left_out_and_rows_still_count() {
+    let reference = learn(Guarantee::ExactlyOnce, COPY);
+    let rule = &reference.rules["out"];
+    assert_eq!((rule.shape, &rule.volatile), (Shape::Stream, &Parts::from(["value.2".into()])));
+    assert_eq!(verdict(&reference, "b:y,8 a:x,9", 0), "holds");
+    assert_eq!(verdict(&reference, "b:y,8", 0), "commit-before-effect");
+    assert_eq!(verdict(&reference, "a:x,7 b:y,8 a:x,9", 1), "effect-before-commit");
+    assert_eq!(verdict(&reference, "a:z,7 b:y,8", 0), "wrong-rows");
+}
+
+#[test]
+fn a_row_whose_offset_is_not_committed_is_late_and_not_lost() {
+    let (reference, mut so_far) = (learn(Guarantee::ExactlyOnce, COPY), run("a:x,1", 0));
+    assert_eq!(reference.standing(&so_far), Standing::Different);
+    so_far.deliveries.lags = vec![1];
+    assert_eq!(reference.standing(&so_far), Standing::Pending);
+}
+
+#[test]
+fn each_guarantee_permits_its_own_difference() {
+    let (lost, repeated) = ("a:x,1", "a:x,1 a:x,2 b:y,3");
+    let holds = |guarantee| {
+        [lost, repeated].map(|rows| verdict(&learn(guarantee, COPY), rows, 1) == "holds")
+    };
+    assert_eq!(holds(Guarantee::AtLeastOnce), [false, true]);
+    assert_eq!(holds(Guarantee::AtMostOnce), [true, false]);
+    assert_eq!(holds(Guarantee::ExactlyOnce), [false, false]);
+}
+
+#[test]
+fn a_sink_whose_cache_drops_updates_is_a_table() {
+    let reference = learn(Guarantee::ExactlyOnce, COUNT);
+    assert_eq!(reference.rules["out"].shape, Shape::Table);
+    assert_eq!(verdict(&reference, "b:1 a:2", 0), "holds");
+    assert_eq!(verdict(&reference, "a:1 b:1 a:1", 0), "state-without-changelog");
+}
+
+#[test]
+fn only_a_second_delivery_excuses_a_sum_and_never_a_key() {
+    let reference = learn(Guarantee::AtLeastOnce, COUNT);
+    assert_eq!(verdict(&reference, "a:3 b:1", 1), "holds");
+    assert_eq!(reference.judge(run("a:3 b:1", 1)).excused.len(), 1);
+    assert_eq!(verdict(&reference, "a:3 b:1", 0), "state-without-changelog");
+    assert_eq!(verdict(&reference, "a:3", 1), "commit-before-effect");
+    assert_ne!(verdict(&reference, "a:3 b:1 c:1", 1), "holds");
+}
+
+#[test]
+fn a_second_delivery_does_not_explain_a_count_that_is_too_low() {
+    let reference = learn(Guarantee::ExactlyOnce, COUNT);
+    assert_eq!(verdict(&reference, "a:1 b:1", 1), "state-without-changelog");
+    assert_eq!(verdict(&reference, "a:3 b:1", 1), "effect-before-commit");
+}
+
+#[test]
+fn a_repeat_must_not_hide_a_loss_among_rows_that_are_alike() {
+    let reference =
+        learn(Guarantee::ExactlyOnce, ["a:1 a:2", "a:3 a:4", "a:5 a:6", "a:1 a:2 a:3 a:4"]);
+    assert_eq!(verdict(&reference, "a:7 a:8", 0), "holds");
+    assert_eq!(verdict(&reference, "a:7 a:8", 1), "not judged");
+}
+
+#[test]
+fn rows_that_depend_on_timing_are_not_judged() {
+    let reference = learn(Guarantee::AtLeastOnce, ["a:1", "a:1", "a:2", "a:1"]);
+    let doubt = Doubt::DependsOnTiming("out".into(), Parts::from(["value".into()]));
+    assert_eq!(reference.judge(run("a:1", 0)).doubt, Some(doubt));
+}
+
+#[test]
+fn one_partition_may_have_more_rows_but_no_others() {
+    let mut reference = learn(Guarantee::ExactlyOnce, ["a:1 a:1", "a:1 a:1", "a:1 a:1", "a:1 a:2"]);
+    reference.compare_with_single(&run("a:1 a:1 b:1", 0), &[]);
+    assert_eq!(verdict(&reference, "a:1 a:1", 0), "holds");
+    reference.compare_with_single(&run("a:1 a:2", 0), &["a".into()]);
+    assert_eq!(verdict(&reference, "a:1 a:1", 0), "holds", "the key has not changed");
+    reference.compare_with_single(&run("a:1 a:2", 0), &[]);
+    assert_eq!(verdict(&reference, "a:1 a:1", 0), "missing-repartition");
+}

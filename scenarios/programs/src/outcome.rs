@@ -1,0 +1,151 @@
+//! The result of one run, before it is judged.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use stormglass_kafka_wire::events::BrokerEvent;
+use stormglass_sim::time::Instant;
+
+use crate::plan::ProgramPlan;
+use crate::rows::Row;
+
+/// The name of the sink that has the lines of the file of effects, and the chosen printed ones.
+pub const EFFECTS: &str = "effects";
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProgramEvent {
+    Started,
+    /// The instance has ended by itself, or after `SIGTERM`.
+    Exited {
+        status: Option<i32>,
+    },
+    InputBegan,
+    /// The index of the fault in the plan.
+    Fault(usize),
+    FaultEnded(usize),
+    /// A printed line that looks like an error.
+    Error(String),
+    Broker(BrokerEvent),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct HistoryEntry {
+    pub at: Instant,
+    /// From 0.
+    pub instance: Option<usize>,
+    pub event: ProgramEvent,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ending {
+    /// The program has read all, and has then been quiet.
+    #[default]
+    Quiet,
+    /// It has committed all, and still writes.
+    Endless,
+    /// It has made no progress for the time of patience, or exits again and again.
+    Stalled,
+    /// No instance has connected.
+    Unconnected,
+    /// It has not read these topics or partitions of the input.
+    Unread(Vec<String>),
+    /// The host could not continue, for this reason.
+    Failed(String),
+}
+
+/// The output so far, against the reference. A run that differs is given longer to end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// There is no reference yet.
+    Unknown,
+    AsExpected,
+    Different,
+    /// Rows are missing, and offsets are not committed. Such rows are late, and not lost.
+    Pending,
+}
+
+/// The account of the records that consumers have received.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Deliveries {
+    /// Offsets of the input and of other topics of a group that were fetched again.
+    pub repeated: u64,
+    /// Records of the input that were never fetched, in a partition that had a reader.
+    pub skipped: u64,
+    /// For each partition with records that a group reads: their number after the committed offset.
+    pub lags: Vec<u64>,
+    /// The reason for each time that an undisturbed member dropped out of its group and came back.
+    pub dropouts: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ProgramOutcome {
+    pub plan: ProgramPlan,
+    pub ending: Ending,
+    pub ended: Instant,
+    /// Covers the time and the bytes of all requests, and the effects.
+    pub digest: String,
+    pub history: Vec<HistoryEntry>,
+    /// The rows of each topic that the program writes for others, and of [`EFFECTS`].
+    pub sinks: BTreeMap<String, Vec<Row>>,
+    pub deliveries: Deliveries,
+    /// The last lines that instances have printed, without frames of stack traces.
+    pub last_lines: Vec<String>,
+    /// Whether there are changelogs, and none has a key in two partitions.
+    pub has_whole_keys: bool,
+    /// The topics that it has asked for, and that do not exist at the end.
+    pub missing_topics: BTreeSet<String>,
+    /// The user's settings that a client has taken.
+    pub taken_settings: BTreeSet<String>,
+}
+
+impl ProgramOutcome {
+    pub fn requests(&self) -> impl Iterator<Item = &BrokerEvent> {
+        self.history.iter().filter_map(|entry| match &entry.event {
+            ProgramEvent::Broker(event) => Some(event),
+            _ => None,
+        })
+    }
+
+    /// Returns the faults that took effect: the index of each in the plan, and its entry.
+    pub fn faults(&self) -> impl Iterator<Item = (usize, &HistoryEntry)> {
+        self.history.iter().filter_map(|entry| match entry.event {
+            ProgramEvent::Fault(index) => Some((index, entry)),
+            _ => None,
+        })
+    }
+
+    /// Checks an outcome that comes from a file.
+    ///
+    /// # Errors
+    /// If its history names a fault that its plan lacks.
+    pub fn check_indexes(&self) -> Result<(), String> {
+        self.history.iter().try_for_each(|entry| match entry.event {
+            ProgramEvent::Fault(index) | ProgramEvent::FaultEnded(index)
+                if index >= self.plan.faults.len() =>
+            {
+                Err("`run` names a fault that it lacks; edit only `plan`".to_string())
+            }
+            _ => Ok(()),
+        })
+    }
+
+    pub fn rows(&self, sink: &str) -> &[Row] {
+        self.sinks.get(sink).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the number of records that a producer without idempotence has written again.
+    pub fn resent(&self) -> u64 {
+        let resent = |event: &BrokerEvent| match event {
+            BrokerEvent::Appended { resent, .. } => *resent,
+            _ => 0,
+        };
+        self.requests().map(resent).sum()
+    }
+
+    /// Whether the run has ended with all its output.
+    pub fn is_complete(&self) -> bool {
+        matches!(self.ending, Ending::Quiet | Ending::Endless)
+    }
+}

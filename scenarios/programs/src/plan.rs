@@ -1,0 +1,195 @@
+//! All that varies between the runs of a job. Faults have the syntax of those of a protocol.
+//!
+//! Their times count from the start of the input. A fault `on` a point strikes when the broker has
+//! handled that request and has not answered it: `reset any at 2s on produce` loses an answer.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use stormglass_kafka_wire::events::BrokerEvent;
+use stormglass_runner::fault::{FaultKind, ProtocolFault};
+use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::settings::suggest;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::job::{MAX_INSTANCES, ProgramJob};
+
+/// The target that stands for the first instance that passes the point, or that runs.
+const ANY: &str = "any";
+const KINDS: [FaultKind; 6] = {
+    use FaultKind::*;
+    [Crash, DiskLoss, Pause, Partition, Reset, Command]
+};
+/// `SIGTERM` and a new start; a further instance; `SIGTERM` without a new start.
+pub(crate) const STOP: &str = "stop";
+pub(crate) const ADD: &str = "add";
+pub(crate) const REMOVE: &str = "remove";
+/// The last two are rare: they need a rebalance.
+const POINTS: [&str; 6] = ["produce", "fetch", "commit", "end-transaction", "join", "sync"];
+/// The kinds and commands that seeds draw.
+const DRAWN: [&str; 9] =
+    ["crash", "reset", "pause", STOP, "crash", "disk-loss", "partition", ADD, REMOVE];
+const ENUMERATED_KINDS: usize = 4;
+const FAULTS_PER_SEED: usize = 3;
+/// One seed of this many gets its input at once.
+const BURST_ODDS: u64 = 6;
+
+/// The way in which the input arrives. Only references have the last two.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Arrival {
+    Even,
+    /// All at once.
+    Burst,
+    /// The first partition of each topic of a group comes last, as if its reader had been down.
+    Lagging,
+    /// Each record comes two or three times, so that even an average changes.
+    Repeated,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct ProgramPlan {
+    /// The source of latencies, and in a JVM of all other chance.
+    pub seed: u64,
+    pub instances: usize,
+    pub partitions: u32,
+    pub arrival: Arrival,
+    /// Whether the wall clock of a JVM is ahead, and instances have other numbers.
+    pub is_shifted: bool,
+    #[serde(serialize_with = "write_faults", deserialize_with = "read_faults")]
+    pub faults: Vec<ProtocolFault>,
+}
+
+fn write_faults<S: Serializer>(faults: &[ProtocolFault], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(faults.iter().map(ToString::to_string))
+}
+
+fn read_faults<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<ProtocolFault>, D::Error> {
+    let lines = Vec::<String>::deserialize(from)?;
+    lines.iter().map(|line| parse_fault(line).map_err(serde::de::Error::custom)).collect()
+}
+
+/// Reads a fault of a program.
+///
+/// # Errors
+/// If a word is invalid, or the fault is one that a program cannot get.
+pub fn parse_fault(text: &str) -> Result<ProtocolFault, String> {
+    let fault = ProtocolFault::parse(text)?;
+    let check = |word: &str, known: &[&str], plural| match known.contains(&word) {
+        true => Ok(()),
+        false => Err(format!(
+            "fault `{text}`: a program has no `{word}`; {}",
+            suggest(word, known.to_vec(), plural)
+        )),
+    };
+    check(fault.kind.name(), &KINDS.map(|kind| kind.name()), "kinds of fault")?;
+    fault.point.iter().try_for_each(|point| check(point, &POINTS, "points"))?;
+    check(&fault.peers, &["all"], "peers")?;
+    if fault.kind == FaultKind::Command {
+        check(&fault.command, &[STOP, ADD, REMOVE], "commands")?;
+    }
+    if target(&fault).is_none() {
+        check(&fault.target, &[ANY, "instance-1", "instance-2"], "targets")?;
+    }
+    Ok(fault)
+}
+
+/// Returns the instance that a fault names, from 0; `None` for any.
+pub(crate) fn target(fault: &ProtocolFault) -> Option<usize> {
+    let number: usize = fault.target.strip_prefix("instance-")?.parse().ok()?;
+    (1..=MAX_INSTANCES).contains(&number).then(|| number - 1)
+}
+
+/// Returns the point that a request with this effect passes.
+pub(crate) fn point(event: &BrokerEvent) -> Option<&'static str> {
+    let [produce, fetch, commit, end_transaction, join, sync] = POINTS;
+    match event {
+        BrokerEvent::Appended { .. } => Some(produce),
+        BrokerEvent::Fetched { .. } => Some(fetch),
+        BrokerEvent::Committed { .. } => Some(commit),
+        BrokerEvent::TransactionEnded { .. } => Some(end_transaction),
+        BrokerEvent::Joining { .. } => Some(join),
+        BrokerEvent::Synced { .. } => Some(sync),
+        _ => None,
+    }
+}
+
+impl ProgramPlan {
+    /// Returns the plan of a seed without faults.
+    pub fn calm(job: &ProgramJob, seed: u64) -> ProgramPlan {
+        let (instances, partitions) = (job.instances, job.partitions);
+        ProgramPlan {
+            seed,
+            instances,
+            partitions,
+            arrival: Arrival::Even,
+            is_shifted: false,
+            faults: vec![],
+        }
+    }
+
+    /// Checks that the reference of the job applies to this plan, which a user may have edited.
+    pub(crate) fn check(&self, job: &ProgramJob) -> Result<(), String> {
+        let adds = self.faults.iter().filter(|fault| fault.command == ADD).count();
+        if let Some(fault) =
+            self.faults.iter().find(|fault| target(fault) >= Some(job.instances + adds))
+        {
+            return Err(format!("fault `{fault}`: there is no such instance; raise --instances"));
+        }
+        let is_valid = (1..=job.instances).contains(&self.instances)
+            && self.partitions == job.partitions
+            && matches!(self.arrival, Arrival::Even | Arrival::Burst);
+        let rule = "`plan` needs at most the job's instances, its partitions, and the arrival \
+                    `even` or `burst`";
+        is_valid.then_some(()).ok_or(rule.into())
+    }
+
+    /// Draws the plan of a seed. Most faults aim at one of the `points` that the program passes.
+    /// Consecutive seeds try each of the first kinds on each frequent point, with one fault.
+    pub(crate) fn draw(job: &ProgramJob, seed: u64, points: &BTreeSet<&str>) -> ProgramPlan {
+        let (mut random, timing) = (RandomStream::new(seed, &[1]), job.timing());
+        let is_burst = random.below(BURST_ODDS) == 0;
+        // A burst is over after a few requests.
+        let window = if is_burst { Span::millis(10) } else { timing.input };
+        let mut kinds = DRAWN.to_vec();
+        kinds.retain(|kind| !job.has_fixed_port() || ![ADD, REMOVE].contains(kind));
+        let first_kind = kinds[seed as usize % ENUMERATED_KINDS];
+        // After orderly faults no record need come again, so that sums are compared too.
+        kinds.retain(|kind| first_kind != STOP || [STOP, ADD, REMOVE].contains(kind));
+        let all = Vec::from_iter(points.iter().copied());
+        let frequent = Vec::from_iter(all.iter().copied().filter(|it| POINTS[..4].contains(it)));
+        let mut faults = Vec::new();
+        for number in 0..FAULTS_PER_SEED {
+            let (kind, point) = if number == 0 {
+                let pair = (seed % (ENUMERATED_KINDS * frequent.len().max(1)) as u64) as usize;
+                (first_kind, frequent.get(pair / ENUMERATED_KINDS))
+            } else {
+                // Two more draws than points: those faults strike at their time.
+                let kind = kinds[random.below(kinds.len() as u64) as usize];
+                (kind, all.get(random.below(all.len() as u64 + 2) as usize))
+            };
+            let mut millis = |most: Span| Span::millis(random.between(1, most.as_millis() as u64));
+            let at = millis(window);
+            let what = match kind {
+                "crash" | "disk-loss" => format!("{kind} {ANY} for {}", millis(Span::secs(3))),
+                "pause" | "partition" => format!("{kind} {ANY} for {}", millis(timing.outage)),
+                "reset" => format!("{kind} {ANY}"),
+                command => format!("command {ANY} with {command}"),
+            };
+            let mut fault = parse_fault(&format!("{what} at {at}")).expect("the words are valid");
+            fault.point = point.map(ToString::to_string);
+            match point {
+                None => {
+                    fault.target = format!("instance-{}", random.between(1, job.instances as u64))
+                }
+                Some(_) if is_burst => fault.at = Instant::ZERO,
+                Some(_) => {}
+            }
+            faults.push(fault);
+        }
+        faults.sort_by_key(|fault| fault.at);
+        let arrival = if is_burst { Arrival::Burst } else { Arrival::Even };
+        ProgramPlan { arrival, faults, ..ProgramPlan::calm(job, seed) }
+    }
+}

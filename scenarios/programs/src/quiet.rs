@@ -1,0 +1,164 @@
+//! The progress of a program through its topics, which decides when a run ends.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use stormglass_connectors::kafka::model::broker::Topics;
+use stormglass_connectors::kafka::model::record::TopicPartition;
+use stormglass_kafka_wire::broker::WireBroker;
+use stormglass_kafka_wire::events::{BrokerEvent, Position};
+use stormglass_sim::time::Instant;
+
+use crate::job::ProgramJob;
+use crate::outcome::{Deliveries, Ending, Standing};
+
+pub(crate) const STREAMS_ASSIGNOR: &str = "stream";
+/// Kafka Streams names its own topics by these endings.
+pub(crate) const CHANGELOG: &str = "-changelog";
+const INTERNAL: [&str; 4] =
+    [CHANGELOG, "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+
+pub(crate) fn partitions_of(topics: &Topics, topic: &str) -> impl Iterator<Item = TopicPartition> {
+    let count = topics.topic(&topic.into()).map_or(0, |topic| topic.partitions());
+    (0..count).map(move |partition| TopicPartition { topic: topic.into(), partition })
+}
+
+fn partition_at(position: &Position) -> TopicPartition {
+    TopicPartition { topic: position.topic.as_str().into(), partition: position.partition }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// The partitions that the program consumes. A changelog is only restored.
+    pub(crate) consumed: BTreeSet<TopicPartition>,
+    /// The groups of Kafka Streams. The names of its own topics begin with these.
+    applications: BTreeSet<String>,
+    fetched: BTreeMap<TopicPartition, Vec<Range<u64>>>,
+    highest_commits: BTreeMap<TopicPartition, u64>,
+    /// The last time at which a new offset was fetched or committed.
+    pub(crate) advanced: Instant,
+    pub(crate) wrote: Instant,
+    pub(crate) rebalanced: Instant,
+}
+
+impl Progress {
+    /// Whether a topic is one that an application of Kafka Streams keeps for itself.
+    pub(crate) fn is_internal(&self, topic: &str) -> bool {
+        let is_of_join = topic.contains("-SUBSCRIPTION-") && topic.ends_with("-topic");
+        self.applications.iter().any(|id| topic.starts_with(id))
+            && (is_of_join || INTERNAL.iter().any(|ending| topic.ends_with(ending)))
+    }
+
+    pub(crate) fn on_event(&mut self, event: &BrokerEvent, now: Instant) {
+        match event {
+            BrokerEvent::Appended { .. } => self.wrote = now,
+            BrokerEvent::Joining { .. } => self.rebalanced = now,
+            BrokerEvent::Joined { group, protocol, .. } => {
+                self.applications.extend((protocol == STREAMS_ASSIGNOR).then(|| group.clone()));
+                self.rebalanced = now;
+            }
+            BrokerEvent::Fetched { first, end }
+                if !(self.is_internal(&first.topic) && first.topic.ends_with(CHANGELOG)) =>
+            {
+                self.consumed.insert(partition_at(first));
+                let ranges = self.fetched.entry(partition_at(first)).or_default();
+                if ranges.iter().all(|range| range.end < *end) {
+                    self.advanced = now;
+                }
+                match ranges.last_mut() {
+                    Some(last) if last.end == first.offset => last.end = *end,
+                    _ => ranges.push(first.offset..*end),
+                }
+            }
+            BrokerEvent::Committed { next, .. } => {
+                let highest = self.highest_commits.entry(partition_at(next)).or_default();
+                if next.offset > *highest {
+                    (*highest, self.advanced) = (next.offset, now);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the number of records after the offset of the slowest group; `None` without one.
+    fn lag(topics: &Topics, partition: &TopicPartition) -> Option<u64> {
+        let commits = topics.groups().filter_map(|(_, group)| group.last_committed(partition));
+        let next = commits.map(|commit| commit.offset).min()?;
+        let batches = topics.log(partition).ok()?.committed_batches();
+        Some(
+            batches
+                .map(|batch| (batch.last_offset + 1).saturating_sub(next.max(batch.base_offset)))
+                .sum(),
+        )
+    }
+
+    fn is_done(topics: &Topics, partition: &TopicPartition) -> bool {
+        let is_empty = topics.log(partition).is_ok_and(|log| log.end() == 0);
+        is_empty || Progress::lag(topics, partition) == Some(0)
+    }
+
+    /// Returns how the run ends now, if it does. The input and the faults must be over.
+    pub(crate) fn ending(
+        &self,
+        job: &ProgramJob,
+        broker: &WireBroker,
+        now: Instant,
+        standing: impl FnOnce() -> Standing,
+    ) -> Option<Ending> {
+        let (topics, timing) = (broker.topics(), job.timing());
+        let is_done = |partition: &TopicPartition| Progress::is_done(topics, partition);
+        let is_read =
+            |partition| is_done(partition) || broker.readers(partition).any(|at_end| at_end);
+        let has_committed_all = self.consumed.iter().all(is_done);
+        let mut last = self.wrote.max(self.advanced);
+        if !has_committed_all {
+            last = last.max(self.rebalanced);
+        }
+        let is_stable =
+            has_committed_all || topics.groups().all(|(_, group)| group.members.is_stable());
+        let (short, long) = (timing.quiet.scale(1, 4), timing.quiet.scale(2, 1));
+        let quiet = now.since(last);
+        if quiet >= short
+            && is_stable
+            && !topics.transactions.has_ongoing()
+            && self.consumed.iter().all(is_read)
+        {
+            let needed = match standing() {
+                Standing::AsExpected if has_committed_all => Some(short),
+                Standing::Unknown if has_committed_all => Some(timing.quiet),
+                Standing::Pending => None,
+                _ => Some(long),
+            };
+            if let Some(needed) = needed {
+                return (quiet >= needed).then_some(Ending::Quiet);
+            }
+        }
+        let ending = if has_committed_all { Ending::Endless } else { Ending::Stalled };
+        (now.since(self.advanced) >= timing.patience).then_some(ending)
+    }
+
+    pub(crate) fn deliveries(&self, job: &ProgramJob, topics: &Topics) -> Deliveries {
+        let mut deliveries = Deliveries::default();
+        for partition in &self.consumed {
+            let mut ranges = self.fetched.get(partition).cloned().unwrap_or_default();
+            ranges.sort_by_key(|range| range.start);
+            let (mut distinct, mut repeated, mut end) = (0, 0, 0);
+            for range in ranges {
+                let new = range.end.saturating_sub(range.start.max(end));
+                (distinct, end) = (distinct + new, end.max(range.end));
+                repeated += range.end - range.start - new;
+            }
+            let lag = Progress::lag(topics, partition);
+            deliveries.lags.extend(lag);
+            // Each instance reads a global table, for which it commits no offset.
+            if lag.is_some() || self.highest_commits.is_empty() {
+                deliveries.repeated += repeated;
+            }
+            if job.inputs.iter().any(|input| input.topic == partition.topic) {
+                let all = topics.log(partition).map_or(0, |log| log.end());
+                deliveries.skipped += all.saturating_sub(distinct);
+            }
+        }
+        deliveries
+    }
+}

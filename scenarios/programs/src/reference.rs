@@ -1,0 +1,215 @@
+//! How each sink is compared, as learned from runs without faults.
+//!
+//! The first run gives the rows. One with another clock and other chance shows the parts that
+//! follow these. Two whose input arrives in other ways show whether only last values are stable, or
+//! not even those. One with repeated records shows what a second delivery changes. One on a single
+//! partition shows state that is split by the wrong key.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use stormglass_kafka_wire::events::{BrokerEvent, ProducerKind};
+
+use crate::job::{Guarantee, ProgramJob};
+use crate::outcome::ProgramOutcome;
+use crate::plan::{Arrival, ProgramPlan};
+use crate::quiet::STREAMS_ASSIGNOR;
+use crate::rows::{Difference, Parts, Row, Shape, covers, differing_parts};
+
+/// The runs without faults. All but the first may have failed.
+#[derive(Debug)]
+pub struct ReferenceRuns {
+    pub even: ProgramOutcome,
+    pub shifted: ProgramOutcome,
+    pub burst: ProgramOutcome,
+    pub lagging: ProgramOutcome,
+    pub doubled: ProgramOutcome,
+}
+
+impl ReferenceRuns {
+    /// Returns the plans, in the order of the fields.
+    pub(crate) fn plans(job: &ProgramJob) -> [ProgramPlan; 5] {
+        let even = ProgramPlan { instances: 1, ..ProgramPlan::calm(job, 0) };
+        [
+            even.clone(),
+            ProgramPlan { seed: 1, is_shifted: true, ..even.clone() },
+            ProgramPlan { arrival: Arrival::Burst, ..even.clone() },
+            ProgramPlan { arrival: Arrival::Lagging, instances: job.instances, ..even.clone() },
+            ProgramPlan { arrival: Arrival::Repeated, ..even },
+        ]
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct SinkRule {
+    pub shape: Shape,
+    pub guarantee: Guarantee,
+    /// The rows that count, of the first run.
+    pub rows: Vec<Row>,
+    /// The parts that follow the clock or chance.
+    pub volatile: Parts,
+    /// Those and the parts that the user leaves out.
+    pub(crate) left_out: Parts,
+    /// The parts that change if a record is delivered twice.
+    pub accumulating: Parts,
+    /// The rows that a second delivery does not take away.
+    pub(crate) lasting_rows: Vec<Row>,
+    /// Whether a second delivery adds rows that are new even without the accumulating parts.
+    pub(crate) gains_rows: bool,
+    /// Whether it is a table none of whose numbers a second delivery has lowered.
+    pub(crate) only_grows: bool,
+    /// Whether a row depends on earlier records.
+    pub(crate) is_stateful: bool,
+    pub(crate) is_transactional: bool,
+}
+
+#[derive(Debug)]
+pub struct Reference {
+    pub run: ProgramOutcome,
+    pub rules: BTreeMap<String, SinkRule>,
+    /// The sinks whose rows depend on timing, each with the parts that do.
+    pub unstable: BTreeMap<String, Parts>,
+    pub(crate) ignored: Vec<String>,
+    /// Whether the run with repeated records has ended, so that their effect is known.
+    pub(crate) knows_repeats: bool,
+    /// A sink that has other rows than on one partition.
+    pub split_state: Option<(String, Difference)>,
+}
+
+/// Whether a run without faults has processed each record once.
+pub(crate) fn is_clean(run: &ProgramOutcome) -> bool {
+    run.is_complete() && run.deliveries.dropouts.is_empty() && run.resent() == 0
+}
+
+/// Returns the user's parts that apply to a sink: `PART`, or `SINK:PART`.
+fn ignored_parts(job: &ProgramJob, sink: &str) -> Parts {
+    let parts = job.ignored.iter().filter_map(|name| match name.split_once(':') {
+        Some((named, part)) => (named == sink).then_some(part),
+        None => Some(name.as_str()),
+    });
+    parts.map(String::from).collect()
+}
+
+impl SinkRule {
+    /// Returns the name and the text of each part of a row that is compared.
+    pub fn compared_parts(&self, row: &Row) -> Vec<(String, String)> {
+        row.parts(&self.left_out)
+    }
+}
+
+impl Reference {
+    pub fn learn(job: &ProgramJob, runs: ReferenceRuns) -> Reference {
+        let (mut rules, mut unstable) = (BTreeMap::new(), BTreeMap::new());
+        for sink in runs.even.sinks.keys().filter(|sink| !job.ignored.contains(sink)) {
+            match learn_sink(job, sink, &runs) {
+                Ok(rule) => _ = rules.insert(sink.clone(), rule),
+                Err(parts) => _ = unstable.insert(sink.clone(), parts),
+            }
+        }
+        let (ignored, knows_repeats) = (job.ignored.clone(), runs.doubled.is_complete());
+        Reference { run: runs.even, rules, unstable, ignored, knows_repeats, split_state: None }
+    }
+
+    /// Whether the program keeps state by key, for which it relies on the partitions. The rows of a
+    /// plain consumer can name their partition and offset.
+    pub(crate) fn needs_single_partition(&self) -> bool {
+        let is_streams = |event: &BrokerEvent| match event {
+            BrokerEvent::Joined { protocol, .. } => protocol == STREAMS_ASSIGNOR,
+            _ => false,
+        };
+        self.run.plan.partitions > 1
+            && !self.run.has_whole_keys
+            && self.rules.values().any(|rule| rule.is_stateful)
+            && self.run.requests().any(is_streams)
+    }
+
+    /// Compares with a run on one partition. That may have more rows, since its time advances
+    /// further and closes more windows. A key of the input has needed no repartition.
+    pub(crate) fn compare_with_single(&mut self, single: &ProgramOutcome, input_keys: &[Value]) {
+        let rules = self.rules.iter().filter(|(_, rule)| rule.is_stateful && is_clean(single));
+        self.split_state = rules.into_iter().find_map(|(sink, rule)| {
+            let (expected, own) = (rule.shape.view(single.rows(sink)), Vec::from_iter(&rule.rows));
+            let difference = Difference::between(&expected, &own, &rule.left_out);
+            let mut surplus = difference.repeated.iter().chain(&difference.unexpected);
+            surplus.any(|row| !input_keys.contains(&row.key)).then(|| (sink.clone(), difference))
+        });
+    }
+
+    /// Returns the parts of a sink in which a later run without faults differs from the first.
+    pub(crate) fn drift(&self, sink: &str, later: &ProgramOutcome) -> Parts {
+        let rule = &self.rules[sink];
+        let sides = [Vec::from_iter(&rule.rows), rule.shape.view(later.rows(sink))];
+        differing_parts([&sides[0], &sides[1]], &rule.left_out, true)
+    }
+
+    /// Whether a name is that of a part that no row has. A sink may have rows only after faults.
+    pub fn is_unknown_part(&self, name: &str) -> bool {
+        let (sink, part) =
+            name.split_once(':').map_or((None, name), |(sink, part)| (Some(sink), part));
+        let sinks = self.run.sinks.iter().filter(|(own, _)| sink.is_none_or(|sink| sink == *own));
+        let mut parts = sinks.flat_map(|(_, rows)| rows).flat_map(|row| row.parts(&Parts::new()));
+        let is_part = sink.is_some() || covers("key", part) || covers("value", part);
+        is_part && !parts.any(|(own, _)| covers(part, &own))
+    }
+
+    /// Returns the points at which faults can aim.
+    pub(crate) fn points(&self) -> BTreeSet<&'static str> {
+        self.run.requests().filter_map(crate::plan::point).collect()
+    }
+}
+
+/// Chooses the shape that leaves out the fewest parts. Fails with the parts that depend on timing.
+fn learn_sink(job: &ProgramJob, sink: &str, runs: &ReferenceRuns) -> Result<SinkRule, Parts> {
+    let (ignored, stated) = (ignored_parts(job, sink), job.shapes.get(sink).copied());
+    let has_keys = runs.even.rows(sink).iter().all(|row| !row.key.is_null());
+    let shapes = [Shape::Stream, Shape::Table].into_iter().filter(|shape| match stated {
+        Some(stated) => *shape == stated,
+        None => *shape == Shape::Stream || has_keys,
+    });
+    let (mut stable, mut unstable) = (Vec::new(), Parts::new());
+    for shape in shapes {
+        let [even, shifted] = [&runs.even, &runs.shifted].map(|run| shape.view(run.rows(sink)));
+        let volatile = differing_parts([&even, &shifted], &ignored, true);
+        let left_out = &volatile | &ignored;
+        let reordered = [&runs.burst, &runs.lagging]
+            .into_iter()
+            .filter(|run| stated.is_none() && is_clean(run));
+        let reordered = reordered.map(|run| shape.view(run.rows(sink)));
+        let differs = |other: &Vec<&Row>| !Difference::between(&even, other, &left_out).is_empty();
+        let loses_keys = shape == Shape::Table && volatile.iter().any(|part| covers("key", part));
+        match [shifted].into_iter().chain(reordered).find(differs) {
+            None if !loses_keys => stable.push((shape, volatile)),
+            None => {}
+            Some(other) => unstable = differing_parts([&even, &other], &ignored, true),
+        }
+    }
+    let (shape, volatile) =
+        stable.into_iter().min_by_key(|(_, parts)| parts.len()).ok_or(unstable)?;
+    let (left_out, rows) = (&volatile | &ignored, shape.view(runs.even.rows(sink)));
+    let doubled =
+        if runs.doubled.is_complete() { shape.view(runs.doubled.rows(sink)) } else { rows.clone() };
+    let mut accumulating = differing_parts([&rows, &doubled], &left_out, false);
+    accumulating.retain(|part| shape == Shape::Stream || !covers("key", part));
+    let Difference { missing: taken, unexpected: gained, .. } =
+        Difference::between(&rows, &doubled, &(&left_out | &accumulating));
+    let only_grows = shape == Shape::Table
+        && !Difference::between(&rows, &doubled, &left_out).has_lower_value(&left_out);
+    let is_transactional = runs.even.requests().any(|event| {
+        matches!(event, BrokerEvent::Appended { first, producer: ProducerKind::Transactional, .. }
+            if first.topic == sink)
+    });
+    let promised = if is_transactional { Guarantee::ExactlyOnce } else { Guarantee::AtLeastOnce };
+    Ok(SinkRule {
+        shape,
+        guarantee: job.guarantee.unwrap_or(promised),
+        lasting_rows: rows.iter().filter(|row| !taken.contains(row)).copied().cloned().collect(),
+        is_stateful: !accumulating.is_empty() || doubled.len() < 2 * rows.len(),
+        gains_rows: !gained.is_empty(),
+        only_grows,
+        rows: rows.into_iter().cloned().collect(),
+        volatile,
+        left_out,
+        accumulating,
+        is_transactional,
+    })
+}

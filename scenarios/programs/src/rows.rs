@@ -1,0 +1,175 @@
+//! The rows of a sink, their parts, and the difference between two sets of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use apache_avro::Schema;
+use apache_avro::reader::datum::GenericDatumReader;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use stormglass_kafka_wire::registry::SchemaRegistry;
+
+/// The names of parts, such as `value.user.id`. A name also covers the parts below it.
+pub type Parts = BTreeSet<String>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Shape {
+    /// Each row counts, in any order.
+    Stream,
+    /// The last value of each key counts.
+    Table,
+}
+
+/// A committed record, or a line of effects. Headers and timestamps are not compared.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Row {
+    pub key: Value,
+    pub value: Value,
+    /// The index in the history of the request that wrote it.
+    pub written: Option<usize>,
+}
+
+/// Reads bytes as Avro of the registry, JSON, text, or a number of Kafka's serializers.
+pub(crate) fn decode(bytes: Option<&[u8]>, registry: &SchemaRegistry) -> Value {
+    let Some(bytes) = bytes else { return Value::Null };
+    let is_text = |text: &&str| !text.contains(|it: char| it.is_control() && !it.is_whitespace());
+    if let Some(value) = decode_registered(bytes, registry) {
+        value
+    } else if let Some(text) = str::from_utf8(bytes).ok().filter(is_text) {
+        from_text(text)
+    } else if let Ok(word) = bytes.try_into() {
+        // A large count is rarer than a fraction.
+        let (whole, fraction) = (i64::from_be_bytes(word), f64::from_be_bytes(word));
+        if (1e-9..1e15).contains(&fraction.abs()) { fraction.into() } else { whole.into() }
+    } else if let Ok(word) = bytes.try_into() {
+        i32::from_be_bytes(word).into()
+    } else {
+        bytes.escape_ascii().to_string().into()
+    }
+}
+
+pub(crate) fn from_text(text: &str) -> Value {
+    let json = serde_json::from_str::<Value>(text).ok();
+    json.filter(|json| json.is_object() || json.is_array()).unwrap_or(text.into())
+}
+
+fn decode_registered(bytes: &[u8], registry: &SchemaRegistry) -> Option<Value> {
+    let (id, mut datum) = bytes.strip_prefix(&[0])?.split_first_chunk()?;
+    let registered = registry.schema(u32::from_be_bytes(*id))?;
+    if registered.kind == "JSON" {
+        return serde_json::from_slice(datum).ok();
+    }
+    let schema = Schema::parse_str(&registered.text).ok()?;
+    let value = GenericDatumReader::builder(&schema).build().ok()?.read_value(&mut datum).ok()?;
+    value.try_into().ok().filter(|_| datum.is_empty())
+}
+
+/// Lists the fields of an object, the items of an array, and the words of a text.
+fn split(name: String, value: &Value, parts: &mut Vec<(String, String)>) {
+    let is_separator = |letter: char| letter.is_whitespace() || ",;|=".contains(letter);
+    match value {
+        Value::Object(fields) if !fields.is_empty() => {
+            fields.iter().for_each(|(field, inner)| split(format!("{name}.{field}"), inner, parts));
+        }
+        Value::Array(items) if !items.is_empty() => {
+            (1..).zip(items).for_each(|(at, inner)| split(format!("{name}.{at}"), inner, parts));
+        }
+        Value::String(text) if text.contains(is_separator) => {
+            let words = text.split(is_separator).filter(|word| !word.is_empty());
+            parts.extend((1..).zip(words).map(|(at, word)| (format!("{name}.{at}"), word.into())));
+        }
+        _ => parts.push((name, value.to_string())),
+    }
+}
+
+pub(crate) fn covers(outer: &str, part: &str) -> bool {
+    part.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+impl Row {
+    /// Returns the name and the text of each part that is not `left_out`.
+    pub(crate) fn parts(&self, left_out: &Parts) -> Vec<(String, String)> {
+        let mut parts = Vec::new();
+        split("key".into(), &self.key, &mut parts);
+        split("value".into(), &self.value, &mut parts);
+        parts.retain(|(name, _)| !left_out.iter().any(|outer| covers(outer, name)));
+        parts
+    }
+}
+
+impl Shape {
+    /// Returns the rows that count. A null value deletes its key from a table.
+    pub fn view(self, rows: &[Row]) -> Vec<&Row> {
+        if self == Shape::Stream {
+            return rows.iter().collect();
+        }
+        let last = BTreeMap::from_iter(rows.iter().map(|row| (row.key.to_string(), row)));
+        last.into_values().filter(|row| !row.value.is_null()).collect()
+    }
+}
+
+/// Returns the parts whose values differ between two sets of rows. With `counts`, it matters how
+/// often each value occurs.
+pub(crate) fn differing_parts(sides: [&[&Row]; 2], left_out: &Parts, counts: bool) -> Parts {
+    let mut numbers: BTreeMap<(String, String), [u64; 2]> = BTreeMap::new();
+    for (side, rows) in sides.iter().enumerate() {
+        for part in rows.iter().flat_map(|row| row.parts(left_out)) {
+            let number = &mut numbers.entry(part).or_default()[side];
+            *number = if counts { *number + 1 } else { 1 };
+        }
+    }
+    numbers
+        .into_iter()
+        .filter(|(_, [one, other])| one != other)
+        .map(|((name, _), _)| name)
+        .collect()
+}
+
+/// The rows that a run has more or less often than expected, once for each copy.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Difference {
+    pub missing: Vec<Row>,
+    /// Further copies of expected rows.
+    pub repeated: Vec<Row>,
+    pub unexpected: Vec<Row>,
+}
+
+impl Difference {
+    pub(crate) fn between(expected: &[&Row], actual: &[&Row], left_out: &Parts) -> Difference {
+        let mut unmatched: BTreeMap<_, Vec<&Row>> = BTreeMap::new();
+        expected.iter().for_each(|row| unmatched.entry(row.parts(left_out)).or_default().push(row));
+        let mut difference = Difference::default();
+        for row in actual {
+            match unmatched.get_mut(&row.parts(left_out)).map(Vec::pop) {
+                Some(Some(_)) => {}
+                Some(None) => difference.repeated.push((*row).clone()),
+                None => difference.unexpected.push((*row).clone()),
+            }
+        }
+        difference.missing = unmatched.into_values().flatten().cloned().collect();
+        difference.missing.sort_by_key(|row| row.written);
+        difference
+    }
+
+    /// Whether a key of a table has a smaller number than expected.
+    pub(crate) fn has_lower_value(&self, left_out: &Parts) -> bool {
+        let number = |text: &str| text.trim_matches('"').parse::<f64>().ok();
+        let is_lower = |(one, other): ((String, String), (String, String))| {
+            number(&one.1).zip(number(&other.1)).is_some_and(|(expected, actual)| actual < expected)
+        };
+        self.missing.iter().any(|expected| {
+            let mut same_key = self.unexpected.iter().filter(|actual| actual.key == expected.key);
+            same_key.any(|actual| {
+                expected.parts(left_out).into_iter().zip(actual.parts(left_out)).any(is_lower)
+            })
+        })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.missing.is_empty() && !self.has_surplus()
+    }
+
+    pub(crate) fn has_surplus(&self) -> bool {
+        !self.repeated.is_empty() || !self.unexpected.is_empty()
+    }
+}
