@@ -185,7 +185,9 @@ impl Reference {
         if run.ending == Ending::Stalled {
             return Some(ProgramFinding { cause: Cause::of_stall(run), sink: None });
         }
-        self.rules.iter().filter(|_| run.is_complete()).find_map(|(sink, rule)| {
+        // Sinks share their sources and their steps. A race that has shown in one can reach all.
+        let is_comparable = run.is_complete() && self.unstable.is_empty();
+        self.rules.iter().filter(|_| is_comparable).find_map(|(sink, rule)| {
             let difference =
                 Some(rule.violations(sink, run, &self.run)).filter(|found| !found.is_empty())?;
             if !difference.unexpected.is_empty() && self.lacks_repeats(rule, run) {
