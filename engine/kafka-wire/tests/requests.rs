@@ -100,7 +100,7 @@ fn the_registry_gives_one_id_to_one_schema() {
     assert!(ask("GET /subjects/c/versions/1", "").contains("40401"));
 }
 
-/// Small bytes make lengths that fit, so many requests of these are valid.
+/// Mostly small bytes: lengths then fit, and requests are often valid.
 fn byte() -> impl Strategy<Value = u8> {
     prop_oneof![8 => Just(0), 3 => 1..3_u8, 1 => any::<u8>()]
 }

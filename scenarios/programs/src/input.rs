@@ -22,7 +22,7 @@ const TIME_SPAN: i64 = 60_000;
 pub(crate) struct InputRecord {
     pub(crate) topic: String,
     pub(crate) partition: Option<u32>,
-    /// Its position in its file, from 0.
+    /// Position in the file, from 0.
     pub(crate) number: u32,
     pub(crate) record: TopicRecord,
 }

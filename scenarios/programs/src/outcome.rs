@@ -43,13 +43,13 @@ pub enum Ending {
     /// The program has read all, and has then been quiet.
     #[default]
     Quiet,
-    /// It has committed all, and still writes.
+    /// The program has committed all, and still writes.
     Endless,
-    /// It has made no progress for the time of patience, or exits again and again.
+    /// No progress for the time of patience, or exits again and again.
     Stalled,
     /// No instance has connected.
     Unconnected,
-    /// It has not read these topics or partitions of the input.
+    /// Topics or partitions of the input that the program has not read.
     Unread(Vec<String>),
     /// The host could not continue, for this reason.
     Failed(String),

@@ -48,7 +48,7 @@ pub struct SinkRule {
     pub rows: Vec<Row>,
     /// The parts that follow the clock or chance.
     pub volatile: Parts,
-    /// Those and the parts that the user leaves out.
+    /// The volatile parts, and those that the user leaves out.
     pub(crate) left_out: Parts,
     /// The parts that change if a record is delivered twice.
     pub accumulating: Parts,

@@ -26,7 +26,7 @@ enum Life {
     #[default]
     Unused,
     Running,
-    /// It has got `SIGTERM`.
+    /// The time between `SIGTERM` and the exit.
     Stopping {
         returns: bool,
     },
