@@ -11,6 +11,17 @@ use crate::scenario::{Alternative, DrawSpec, Scenario};
 /// Maximum number of combinations per scenario, since all are validated at parse time.
 const MAX_COMBINATIONS: usize = 512;
 
+/// A draw repeats an alternative to give it more turns.
+fn distinct_alternatives(draw: &DrawSpec) -> Vec<&Alternative> {
+    let mut distinct: Vec<&Alternative> = Vec::new();
+    for alternative in &draw.one_of {
+        if distinct.iter().all(|known| known.settings != alternative.settings) {
+            distinct.push(alternative);
+        }
+    }
+    distinct
+}
+
 impl Scenario {
     /// Returns the scenario with the settings of a seed: one alternative per `draw`, and a fixed
     /// number of coordinators. It does not generate the job of a scenario with `generate`.
@@ -103,8 +114,9 @@ impl Scenario {
                 self.origin.error_at_value(&format!("draw.{}", at + 1), "`one-of` is empty");
             return Err(problem.help("add at least one table of keys"));
         }
-        let combinations = self.draws.iter().try_fold(1usize, |count, draw| {
-            count.checked_mul(draw.one_of.len()).filter(|count| *count <= MAX_COMBINATIONS)
+        let draws = Vec::from_iter(self.draws.iter().map(distinct_alternatives));
+        let combinations = draws.iter().try_fold(1usize, |count, one_of| {
+            count.checked_mul(one_of.len()).filter(|count| *count <= MAX_COMBINATIONS)
         });
         let Some(combinations) = combinations else {
             let problem =
@@ -114,9 +126,9 @@ impl Scenario {
         };
         for mut number in 0..combinations {
             let mut chosen = Vec::new();
-            for draw in &self.draws {
-                chosen.push(&draw.one_of[number % draw.one_of.len()]);
-                number /= draw.one_of.len();
+            for one_of in &draws {
+                chosen.push(one_of[number % one_of.len()]);
+                number /= one_of.len();
             }
             self.combine(&chosen).map_err(|problem| {
                 let labels: Vec<&str> =
