@@ -25,9 +25,10 @@ pub(super) const FILE_KEY: &str = "topology.jar.file";
 /// Returns the setting that runs a script as a jar, if it names a connector whose jar is given.
 pub(crate) fn with_real_connectors(script: &str, class_path: &[PathBuf]) -> Option<Override> {
     let text = std::fs::read_to_string(script).ok().filter(|_| is_script(script))?;
+    let tokens = stormglass_sql_syntax::spelling(&text);
     let is_given = |name: &&str| {
         let entries = [format!("/{name}/"), format!("{name}-")];
-        text.contains(&format!("'{name}'"))
+        tokens.contains(&format!("'{name}'").as_str())
             && has_entry("", class_path, &[&entries[0], &entries[1]])
     };
     let names = ["jdbc", "iceberg", "paimon", "parquet", "orc"];
