@@ -14,29 +14,32 @@ public final class Drivers {
 
     private Drivers() {}
 
-    public static Connection getConnection(String url) throws SQLException {
+    public static Connection getConnection(String url, Properties options) throws SQLException {
         if (url.matches(IN_PROCESS)) {
             for (Driver own : ServiceLoader.load(Driver.class)) {
                 if (own.acceptsURL(url)) {
-                    return own.connect(url, new Properties());
+                    return own.connect(url, options);
                 }
             }
         }
         return new Link(url).connection();
     }
 
-    public static Connection getConnection(String url, Properties options) throws SQLException {
-        return getConnection(url);
+    public static Connection getConnection(String url) throws SQLException {
+        return getConnection(url, new Properties());
     }
 
     public static Connection getConnection(String url, String user, String password)
             throws SQLException {
-        return getConnection(url);
+        Properties options = new Properties();
+        options.put("user", user == null ? "" : user);
+        options.put("password", password == null ? "" : password);
+        return getConnection(url, options);
     }
 
     public static Connection connect(Object driver, String url, Properties options)
             throws SQLException {
-        return getConnection(url);
+        return getConnection(url, options);
     }
 
     /** The name of the source's class tells its dialect. */
