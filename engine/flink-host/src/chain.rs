@@ -15,6 +15,7 @@ use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
+use crate::delays::RestoreDelay;
 use crate::graph::JobSinkKind::{KafkaAtLeastOnce, KafkaExactlyOnce, KafkaNoGuarantee, Printing};
 use crate::graph::{Chain, JobGraph, JobSink, JobSinkKind};
 use crate::job::LoadedJob;
@@ -25,6 +26,7 @@ pub struct HostedOptions {
     pub fences_zombies: bool,
     /// Maximum time for which the outputs of a record are held back.
     pub buffer_timeout: Span,
+    pub restore_delay: RestoreDelay,
     /// The scenario's topic for each topic of the job, and for each source that was read once.
     pub topics: BTreeMap<String, String>,
     /// The wall clock of the cluster at its start, in milliseconds, unless it counts from 0.

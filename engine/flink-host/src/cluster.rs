@@ -12,6 +12,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 
 use crate::chain::binding_of;
+use crate::delays::Delays;
 use crate::input::{self, EPOCH, InputPartition};
 use crate::job::LoadedJob;
 use crate::protocol::{
@@ -34,6 +35,7 @@ pub struct ClusterHost {
     /// The job's clock at the start of the run, and its lead over the clocks of the cluster.
     pub(crate) epoch: i64,
     clock_lead: i64,
+    delays: Delays,
     /// Number of turns of the runs before this one.
     inherited_turns: u64,
     /// The session's number for each attempt of a task.
@@ -73,6 +75,7 @@ impl ClusterHost {
             stored: input::stored_records(&binding.job.graph, topology, log).into(),
             epoch: binding.options.clock_epoch.unwrap_or(EPOCH),
             clock_lead: binding.options.clock_epoch.map_or(EPOCH, |_| 0),
+            delays: Delays::new(binding.options.restore_delay),
             inherited_turns: 0,
             attempts: BTreeMap::new(),
             workers: BTreeMap::new(),
@@ -91,6 +94,12 @@ impl ClusterHost {
         let own = std::mem::replace(&mut self.session, earlier.clone());
         self.session.jobs.extend(own.jobs);
         self.inherited_turns = earlier.turns.len() as u64;
+        self.clock_lead += earlier.delay;
+    }
+
+    /// Describes the time that has passed only for the operators, if any has.
+    pub fn delay_note(&self) -> Option<String> {
+        self.delays.describe(&self.session)
     }
 
     /// Returns the indexes of the turns that no restore has undone.
@@ -149,12 +158,14 @@ impl ClusterHost {
             HostedInput::Completed(id) => TaskAction::Completed { checkpoint: id.0.into() },
             HostedInput::Aborted(id) => TaskAction::Aborted { checkpoint: id.0.into() },
         };
+        self.delays.wait_before(&action, task, call.generation, &mut self.session);
+        let lead = self.clock_lead + self.delays.seen_by(call.generation);
         // A notification keeps the time of the task's last call, and so fires no timer: the task
         // may have stopped with a savepoint.
         let is_notification =
             matches!(call.input, HostedInput::Completed(_) | HostedInput::Aborted(_));
         let buffer = self.buffers.entry(task).or_default();
-        let now = if is_notification { buffer.last_call_at } else { self.clock_lead + call.now };
+        let now = if is_notification { buffer.last_call_at } else { lead + call.now };
         buffer.last_call_at = now;
         // A run from a savepoint draws the seeds of the run before, but must not repeat its UUIDs.
         let seed = call.seed as u32 ^ self.inherited_turns as u32;
@@ -174,12 +185,11 @@ impl ClusterHost {
         let due = buffer.timer.map_or(timeout, |timer| timer.min(timeout));
         // A tuple flushes no others, because it would be blamed for their exceptions.
         if matches!(call.input, HostedInput::Tuple { .. }) && self.buffer_timeout_ms > 0 {
-            return Ok(Arc::new(HostedEffects {
-                timer: Some(due - self.clock_lead),
-                ..Default::default()
-            }));
+            return Ok(Arc::new(HostedEffects { timer: Some(due - lead), ..Default::default() }));
         }
-        self.flush(task).map(Arc::new).map_err(|failure| error(&failure))
+        let mut effects = self.flush(task).map_err(|failure| error(&failure))?;
+        effects.timer = self.buffers[&task].timer.map(|at| at.saturating_sub(lead));
+        Ok(Arc::new(effects))
     }
 
     /// Executes the buffered calls of a task, up to the first exception.
@@ -274,7 +284,6 @@ impl ClusterHost {
             }
             _ => None,
         };
-        effects.timer = answer.timer.map(|at| at.saturating_sub(self.clock_lead));
         effects.emitted.extend(sent.chain(rows));
     }
 

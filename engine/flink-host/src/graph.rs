@@ -54,6 +54,8 @@ pub struct JobGraph {
     pub sinks: Vec<JobSink>,
     /// `None` if the job enables no checkpoints.
     pub checkpoint_interval_ms: Option<u64>,
+    #[serde(default)]
+    pub watermark_interval_ms: i64,
     /// The options `restart-strategy.*` that the job sets.
     #[serde(default)]
     pub restart_options: BTreeMap<String, String>,

@@ -8,7 +8,7 @@
 //! * [`installation`] finds Flink, and compiles the sources with it.
 //! * [`jvm`] has the child processes, and [`job`] the jobs that they load.
 //! * [`chain`] makes a topology of a job. [`cluster`] answers its tasks, with the records of
-//!   `input`, and a [`session`] keeps their calls.
+//!   `input`, and a [`session`] keeps their calls. [`delays`] move their clock at a restore.
 //! * [`local_run`] runs a job without a cluster, and [`survey`] finds what it needs.
 //! * [`diagnosis`] judges the results.
 
@@ -16,6 +16,7 @@
 
 pub mod chain;
 pub mod cluster;
+pub mod delays;
 pub mod diagnosis;
 pub mod graph;
 mod input;

@@ -171,6 +171,8 @@ pub struct TaskAnswer {
     pub size: u64,
     /// The shortest time to live in a snapshot, in milliseconds.
     pub ttl: Option<i64>,
+    /// Milliseconds from a snapshot to its first keyed processing-time timer.
+    pub keyed_timer_in: Option<i64>,
     /// Number of records that operators have dropped as late.
     pub late: u64,
     pub trace: Option<Box<TaskTrace>>,

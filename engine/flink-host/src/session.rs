@@ -23,6 +23,16 @@ pub(crate) struct Turn {
     pub(crate) answer: Result<TaskAnswer, HostFailure>,
 }
 
+impl Turn {
+    /// Returns the checkpoint of a snapshot.
+    pub(crate) fn checkpoint(&self) -> Option<u64> {
+        match self.call.action {
+            TaskAction::Snapshot { checkpoint, .. } => Some(checkpoint),
+            _ => None,
+        }
+    }
+}
+
 /// A turn is known by its index. That of a start is the number of its task, and that of a snapshot
 /// the number of the snapshot.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +43,8 @@ pub struct Session {
     pub(crate) turns: Vec<Arc<Turn>>,
     /// The snapshots of the last of those savepoints.
     pub(crate) savepoint: Vec<u64>,
+    /// Sum of the [`delays`](crate::delays) of all these runs, in milliseconds.
+    pub(crate) delay: i64,
     fatal_failure: Option<HostFailure>,
 }
 

@@ -256,6 +256,7 @@ impl Scenario {
             uses_rocksdb: jar.backend == JarBackend::Rocksdb,
             fences_zombies: !jar.zombies,
             buffer_timeout: jar.buffer_timeout,
+            restore_delay: jar.restore_delay,
             clock_epoch: self.origin.script().map(|_| self.clock_epoch().as_millis()),
             ..HostedOptions::default()
         };

@@ -45,6 +45,11 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Vec
             apply(found, &cluster.setup, job, &mut late, outcome);
         }
     }
+    let is_weaker = outcome.assumptions.iter().any(|it| matches!(it, Assumed::OpenRows { .. }));
+    if let Some(note) = host.delay_note().filter(|_| is_weaker || !outcome.findings.is_empty()) {
+        let component = Name(job.graph.name.clone());
+        outcome.warnings.push(Warning::Program { component, note: UserText(note) });
+    }
     for rows in outcome.rows.iter_mut().filter(|_| cluster.setup.record.rows == RowRecording::All) {
         rows.read_back = read_back(cluster, rows);
     }

@@ -15,6 +15,7 @@ use super::replay::{IDEAL, OperatorAt, Replay};
 use super::results::Results;
 use crate::chain::reader_of;
 use crate::cluster::ClusterHost;
+use crate::delays::LONGEST_OUTAGE_MS;
 use crate::input::{self, InputPartition};
 use crate::job::LoadedJob;
 use crate::local_run::LocalRun;
@@ -25,7 +26,6 @@ use crate::session::Session;
 const FINAL_CHECKPOINTS: u64 = 2;
 /// Number of restarts that show whether the loss of an operator reaches a sink.
 const RESTARTS: usize = 20;
-const LONGEST_OUTAGE_MS: i64 = 3_600_000;
 
 static LAST: Mutex<Option<Arc<Reference>>> = Mutex::new(None);
 

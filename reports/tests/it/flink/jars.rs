@@ -253,6 +253,17 @@ fn each_mistake_is_found_and_named() {
 
 #[test]
 #[ignore = "slow: JVMs"]
+fn seeds_draw_what_a_restored_task_meets_first() {
+    let Some(project) = Project::new("first-event", &FLINK_2) else { return };
+    for event in ["timer", "watermark", "barrier"] {
+        assert_says(&project.run("mistakes.SetByRecord", &format!("-- {event}")), 0, "none lost");
+        let search = "campaign job.jar --seeds 20 --max-fail 1 --no-shrink --jobs 1";
+        assert_says(&project.stormglass(&format!("{search} -- {event}")), 1, "SetByRecord.unit");
+    }
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
 fn a_case_is_shrunk_in_a_used_jvm_and_repeats_in_a_new_one() {
     let Some(project) = Project::new("case", &FLINK_2) else { return };
     assert_says(&project.run("mistakes.CountInField", "--case it.json"), 1, "(CountInField)");
@@ -298,6 +309,8 @@ fn a_survey_writes_a_scenario_that_follows_timers_and_times_to_live() {
         assert_says(&project.stormglass(&survey), 64, "exists already");
         let run = || project.stormglass("run job.toml --allow-programs");
         assert_names(&run(), 0, &["only up to the input of remote", "an outage of 30s"]);
+        let expired = project.stormglass("run job.toml --allow-programs --seed 4");
+        assert_names(&expired, 0, &["continues rightly", "30s, in which state expires"]);
         project.folder.write("job-samples/visits.records.jsonl", "");
         assert_says(&run(), 0, "no sink got a row");
     }

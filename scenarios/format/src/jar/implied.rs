@@ -104,7 +104,7 @@ impl ImpliedKeys<'_> {
     }
 
     fn draws(&self) -> SettingsTree {
-        let draws = [self.backends(), self.rescales(), self.buffers()];
+        let draws = [self.backends(), self.rescales(), self.buffers(), self.delays()];
         SettingsTree::List(draws.into_iter().flatten().collect())
     }
 
@@ -224,6 +224,16 @@ impl ImpliedKeys<'_> {
         let key = "topology.jar.buffer-timeout";
         let one_of = [100, 100, 100, 25, 100, 100, 100].map(|ms| format!("{key} = '{ms}ms'"));
         (!self.origin.has_key(key)).then(|| draw_in_turn("buffer-timeout", &one_of))
+    }
+
+    /// Returns the draw of the delays at a restore. The rows of an upgrade, and the meaning of a
+    /// script, need the clock of the cluster.
+    fn delays(&self) -> Option<TreeNode> {
+        let key = "topology.jar.restore-delay";
+        let delays = ["none", "none", "watermark", "timers", "ttl"];
+        let one_of = delays.map(|name| format!("{key} = '{name}'"));
+        let is_one_jar = self.graphs.len() == 1 && self.origin.hosted_script().is_none();
+        (is_one_jar && !self.origin.has_key(key)).then(|| draw_in_turn("restore-delay", &one_of))
     }
 
     /// Returns the draw that rescales every third seed. Its nine turns meet each of the backends.

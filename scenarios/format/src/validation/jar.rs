@@ -7,13 +7,16 @@ use crate::scenario::{
     TopicPlace,
 };
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
+use stormglass_flink_host::delays::RestoreDelay;
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let Scenario { topology, checkpoint, .. } = scenario;
-    if topology.jar.is_none() {
-        return Ok(());
-    }
+    let Some(jar) = &topology.jar else { return Ok(()) };
     let has_jar = scenario.has_jar();
+    let is_upgraded = scenario.operations.iter().any(|spec| spec.operation.new_jar().is_some());
+    let is_delayed = jar.restore_delay != RestoreDelay::None;
+    let delay = [("topology.jar.restore-delay", is_delayed && (is_upgraded || !has_jar))];
+    refuse("", &delay, "a script or an upgrade is judged by the clock of the cluster")?;
     let functions = [("topology.functions", !topology.functions.is_empty())];
     refuse("", &functions, "it takes Java functions from `--class-path`")?;
     let other_jobs = [

@@ -126,6 +126,8 @@ final class Job {
     ObjectNode describe() {
         ObjectNode job = Main.JSON.createObjectNode().put("name", graph.getName())
                 .put("checkpoint_interval_ms", checkpointInterval)
+                .put("watermark_interval_ms",
+                        streams.getExecutionConfig().getAutoWatermarkInterval())
                 .putPOJO("restart_options", Settings.restartOptions(streams))
                 .putPOJO("assumptions", assumptions)
                 .putPOJO("set_in_main", setInMain).putPOJO("notes", notes);

@@ -206,6 +206,8 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         effects.put("size", snapshot.size());
         effects.put("ttl", stages.stream().flatMap(stage -> stage.states().timesToLive())
                 .min(Long::compare).orElse(null));
+        effects.put("keyed_timer_in", stages.stream().flatMap(it -> it.processingTimers().stream())
+                .min(Long::compare).map(time -> time - Sandbox.now()).orElse(null));
         return snapshot;
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use stormglass_flink_host::delays::RestoreDelay;
 use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
@@ -36,6 +37,11 @@ pub struct JarSettings {
     /// times are faster to simulate; with 0s, `explain --record` can follow a record.
     #[setting(default = Span::ZERO)]
     pub buffer_timeout: Span,
+    /// Time that passes at a restore, only on the clock of the operators. With "timers" or "ttl",
+    /// one outage lasts until restored timers are due or state expires, if an hour is enough. With
+    /// "watermark", a restored source emits one after its first record.
+    #[setting(default = RestoreDelay::None)]
+    pub restore_delay: RestoreDelay,
     /// Sources and sinks that are not started. Such a source reads the topic with its name, and of
     /// such a sink only the input is kept.
     #[setting(default)]
