@@ -126,8 +126,20 @@ public final class Database {
             Contents contents = CONTENTS.get(Sandbox.job());
             List<String> loaded = contents.loaded.getOrDefault(dialect, contents.given);
             (open == OF_MAIN ? contents.given : loaded).forEach(open.get(dialect)::execute);
+            open.get(dialect).resumeSerials();
         }
         return open.get(dialect);
+    }
+
+    /** The rows of a dump bring their serial numbers. New ones follow them. */
+    private void resumeSerials() throws SQLException {
+        for (var column : query("SELECT table_schema, table_name, column_name, identity_base"
+                + " FROM information_schema.columns WHERE is_identity = 'YES'")) {
+            execute("""
+                    ALTER TABLE "%1$s"."%2$s" ALTER COLUMN "%3$s" RESTART WITH (SELECT
+                    COALESCE(MAX("%3$s") + 1, %4$s) FROM "%1$s"."%2$s" WHERE "%3$s" >= %4$s)"""
+                    .formatted(column.values().toArray()));
+        }
     }
 
     JdbcConnection connect() throws SQLException {

@@ -74,7 +74,8 @@ fn no_rows_of_a_dump_are_skipped() {
         project.stormglass(&format!("run copy.sql --flink auto --class-path jdbc {options}"))
     };
     assert_says(&run(""), 0, "holds");
-    assert_eq!(project.folder.read("rows").lines().count(), 2);
+    let rows = project.folder.read("rows");
+    assert!(rows.lines().count() == 3 && rows.contains(r"jsonb\\u000B1"), "{rows}");
     assert_says(&run("LOAD DATA INFILE 'items.csv' INTO TABLE items;"), 64, "lacks the syntax");
     assert_says(&run("\\i rows.sql"), 64, "reads only one file");
     let reference = "CREATE TABLE tags (id int, all_tags text[]);
