@@ -53,7 +53,7 @@ pub enum Diagnosis {
     /// Only the input of this sink is judged.
     Unread {
         sink: String,
-        reason: &'static str,
+        reason: String,
     },
     Released(ReleasedRows),
     /// Rows wait for a source that emits records, but no watermark.
@@ -205,8 +205,10 @@ fn compare(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFailure> {
     let mut all = Vec::from_iter(sinks.iter().filter_map(SinkComparison::unread_output));
     all.extend(reference.event_time.iter().cloned());
     let of_operators = found.files.iter().filter(|file| file.is_table && file.sink.is_none());
-    let reason = "an operator that is no sink writes this table";
-    all.extend(of_operators.map(|table| Diagnosis::Unread { sink: table.path.clone(), reason }));
+    all.extend(of_operators.map(|table| Diagnosis::Unread {
+        sink: table.path.clone(),
+        reason: "an operator that is no sink writes this table".into(),
+    }));
     let absorbed = "it takes other rows than without faults, but its table is the same";
     let absorbing = sinks.iter().filter(|sink| sink.absorbs_other_rows());
     all.extend(absorbing.map(|sink| sink.remark(absorbed.into())));
@@ -329,12 +331,21 @@ impl SinkComparison<'_> {
         self.lines(&self.found.files) == self.lines(&self.reference.results.files)
     }
 
+    /// Describes the first exception of a reader of its tables and files.
+    fn failure_of_reader(&self, files: &[WrittenFile]) -> Option<String> {
+        let mut own = files.iter().filter(|file| file.sink == Some(self.sink));
+        own.find_map(|file| {
+            Some(format!("the reader of {} fails with {}", file.path, file.failure.as_ref()?))
+        })
+    }
+
     fn unread_output(&self) -> Option<Diagnosis> {
         let is_real = self.graph.sinks[self.sink].is_real();
         let has_text = self.lines(&self.found.files).is_some_and(|lines| lines.size() > 0);
-        let reason = match self.has_table() {
-            true => "a reader gets no row from its table; check that it commits",
-            false => "it writes no table and no file that can be read back",
+        let reason = match self.failure_of_reader(&self.found.files) {
+            Some(failure) => failure,
+            None if self.has_table() => "its table ends without a row".into(),
+            None => "it writes no table and no file that can be read back".into(),
         };
         (is_real && !has_text).then(|| Diagnosis::Unread { sink: self.name().into(), reason })
     }
@@ -495,11 +506,14 @@ impl SinkComparison<'_> {
     /// Counts the missing and the repeated lines apart. The right lines are the rows that the sink
     /// has taken, if it writes them as they are; else those of its twin, or of the reference.
     fn judge_files(&self, files: &[WrittenFile], evidence: &Evidence<'_>) -> Vec<Diagnosis> {
+        let calm_files = &self.reference.results.files;
+        let failure = self.failure_of_reader(files).or_else(|| self.failure_of_reader(calm_files));
         let undecided = Diagnosis::Undecided(format!(
-            "the files of {} differ from those without faults, for no known cause",
-            self.name()
+            "the files of {} differ from those without faults, {}",
+            self.name(),
+            failure.map_or("for no known cause".into(), |failure| format!("and {failure}"))
         ));
-        let (found, calm) = match (self.lines(files), self.lines(&self.reference.results.files)) {
+        let (found, calm) = match (self.lines(files), self.lines(calm_files)) {
             (found, calm) if found == calm => return Vec::new(),
             (Some(found), Some(calm)) if self.has_table() => {
                 return self.judge_table([found, calm], evidence);

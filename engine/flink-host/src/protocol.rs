@@ -316,8 +316,10 @@ pub struct WrittenFile {
     pub path: String,
     /// The sink whose writer or committer has written it.
     pub sink: Option<usize>,
-    /// The rows that its format's reader gives; `None` if there is no such reader.
+    /// The rows that its format's reader gives; `None` if no reader gives any.
     pub lines: Option<Vec<String>>,
+    /// The exception of that reader.
+    pub failure: Option<String>,
     /// Whether a commit has written it, or given it its name.
     pub is_committed: bool,
     pub is_table: bool,

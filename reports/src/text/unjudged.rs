@@ -126,7 +126,7 @@ impl Names<'_> {
                 ("untested-source", format!("{source} has a stand-in, so its recovery is untested"))
             }
             Assumed::Sink { sink, reason } => {
-                let reason = reason.unwrap_or("it has a stand-in");
+                let reason = reason.as_deref().unwrap_or("it has a stand-in");
                 ("untested-sink", format!("the guarantee ends at the input of {sink}: {reason}"))
             }
             Assumed::Setting { condition } => {

@@ -9,7 +9,7 @@ pub enum Assumed {
     /// A stand-in has replayed the records of a source, so its own recovery has not run.
     Source { source: String },
     /// Only the input of a sink was judged. The reason is absent if a stand-in has taken its place.
-    Sink { sink: String, reason: Option<&'static str> },
+    Sink { sink: String, reason: Option<String> },
     /// The run has a safer setting than the real job may have.
     Setting { condition: String },
     /// Without faults, `rows` of `all` wait for the final watermark, which the real job never gets.

@@ -104,7 +104,7 @@ fn add_assumptions(scenario: &Scenario, job: &LoadedJob, all: &mut Vec<Assumed>)
              rows; set AT_LEAST_ONCE",
         );
         if reason.is_some() || job.spec.replaced.contains(name) {
-            all.push(Assumed::Sink { sink: name.clone(), reason });
+            all.push(Assumed::Sink { sink: name.clone(), reason: reason.map(String::from) });
         }
     }
 }

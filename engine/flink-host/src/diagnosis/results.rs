@@ -215,6 +215,7 @@ mod tests {
             path: path.into(),
             sink: Some(0),
             lines: Some(lines.iter().map(|line| line.to_string()).collect()),
+            failure: None,
             is_committed,
             is_table: false,
         };

@@ -71,7 +71,7 @@ impl SinkComparison<'_> {
             None if found.size() == if appends { taken.size() } else { calm.size() } => {
                 let reason = "its rows differ from those without faults, as order can make them; \
                               only their number is checked";
-                Diagnosis::Unread { sink: sink(), reason }
+                Diagnosis::Unread { sink: sink(), reason: reason.into() }
             }
             _ => Diagnosis::Undecided(format!(
                 "the table of {} differs from that without faults, by order or by a restore: {}",

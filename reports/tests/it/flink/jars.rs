@@ -119,6 +119,8 @@ fn right_jobs_hold_on_both_backends_and_after_a_rescale() {
 fn lines_that_a_sink_writes_in_close_are_compared() {
     let Some(project) = Project::new("close", &FLINK_2) else { return };
     assert_says(&project.run("mistakes.WritesInClose", ""), 1, "missing (");
+    let parquet = project.run("mistakes.WritesInClose", "-- PAR1");
+    assert_names(&parquet, 0, &["the reader of numbers.txt fails", "org.apache.parquet"]);
 }
 
 #[test]

@@ -39,7 +39,7 @@ pub fn stand_ins(scenario: &Scenario) -> Vec<Assumed> {
     }
     for (name, spec) in &scenario.topology.components {
         if spec.kind == ComponentRole::Bolt && spec.fields.is_empty() && spec.streams.is_empty() {
-            let reason = Some("its acks were judged, but not what it writes");
+            let reason = Some("its acks were judged, but not what it writes".into());
             found.push(Assumed::Sink { sink: name.clone(), reason });
         }
     }

@@ -111,9 +111,9 @@ public final class Main {
             case "files" -> {
                 session.closeFinishedTasks();
                 Sandbox.enter(Sandbox.job(), Sandbox.now(), 0);
-                yield WrittenFile.list(!Outlet.KEPT.containsValue(null));
+                yield WrittenFile.list(!Outlet.KEPT.containsValue(null), Failures::rootCause);
             }
-            case "samples" -> jobs.get(job).samples();
+            case "samples" -> jobs.get(job).samples(request.get("are_probes").asBoolean());
             case "match" -> new Match(jobs.get(job),
                     snapshots(request.get("snapshots")), snapshots(request.get("later"))).fates();
             default -> throw new IllegalArgumentException("unknown request " + request);

@@ -129,6 +129,9 @@ final class Readers {
         try {
             return loader.loadClass("org.apache." + name);
         } catch (ClassNotFoundException absent) {
+            if (!name.startsWith("avro.")) {
+                throw absent;
+            }
             return loader.loadClass("org.apache.flink.avro.shaded.org.apache." + name);
         }
     }

@@ -8,23 +8,25 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import java.util.function.Function;
 import java.util.stream.Stream;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.annotation.JsonProperty;
 import stormglass.sandbox.RunFolder;
 
-/** The protocol's WrittenFile. Sink and lines may be null. */
-public record WrittenFile(String path, Integer sink, List<String> lines,
+/** The protocol's WrittenFile. Sink, lines and failure may be null. */
+public record WrittenFile(String path, Integer sink, List<String> lines, String failure,
         @JsonProperty("is_committed") boolean committed, @JsonProperty("is_table") boolean table) {
 
     static WrittenFile table(String name, Integer sink, List<String> rows) {
-        return new WrittenFile(name, sink, rows, true, true);
+        return new WrittenFile(name, sink, rows, null, true, true);
     }
 
     /**
      * The tables and files of this session, except files that Hadoop's readers skip. A replay is
      * not whole if a committer has missed a message; its lakes then tell nothing.
      */
-    public static List<WrittenFile> list(boolean isWhole) throws Exception {
+    public static List<WrittenFile> list(boolean isWhole, Function<Throwable, String> describe)
+            throws Exception {
         List<WrittenFile> all = Database.written();
         Set<List<?>> seen = new HashSet<>();
         for (RunFolder.Written written : RunFolder.written()) {
@@ -34,23 +36,23 @@ public record WrittenFile(String path, Integer sink, List<String> lines,
             Integer sink = written.writer().sink;
             if (table != null && seen.add(Arrays.asList(table, sink))) {
                 Path folder = table.toAbsolutePath();
-                all.add(table(table.getFileName().toString(), sink, read(() -> !isWhole ? null
-                        : iceberg != null ? Readers.iceberg(folder) : Readers.paimon(folder))));
+                Callable<List<String>> reader = () -> !isWhole ? null
+                        : iceberg != null ? Readers.iceberg(folder) : Readers.paimon(folder);
+                all.add(table(table.getFileName().toString(), sink, null).read(reader, describe));
             } else if (table == null && !file.getFileName().toString().matches("[._].*")) {
-                all.add(new WrittenFile(written.name(), sink,
-                        read(() -> Readers.file(file.toAbsolutePath())),
-                        written.isCommitted(), false));
+                all.add(new WrittenFile(written.name(), sink, null, null, written.isCommitted(),
+                        false).read(() -> Readers.file(file.toAbsolutePath()), describe));
             }
         }
         return all;
     }
 
-    /** Null if the reader is missing or fails, as on a file that a crash has cut off. */
-    private static List<String> read(Callable<List<String>> reader) {
+    /** A reader can be missing, or fail on a file that a crash has cut off. */
+    private WrittenFile read(Callable<List<String>> reader, Function<Throwable, String> describe) {
         try {
-            return reader.call();
-        } catch (Exception | LinkageError unreadable) {
-            return null;
+            return new WrittenFile(path, sink, reader.call(), null, committed, table);
+        } catch (Exception | LinkageError thrown) {
+            return new WrittenFile(path, sink, null, describe.apply(thrown), committed, table);
         }
     }
 

@@ -11,7 +11,11 @@ import org.apache.flink.api.connector.sink2.WriterInitContext;
 
 /** Writes its file only at the end, and so loses the rows from before a restore. */
 public class WritesInClose implements Sink<Long>, SinkWriter<Long> {
-    private final StringBuilder lines = new StringBuilder();
+    private final StringBuilder lines;
+
+    private WritesInClose(String header) {
+        lines = new StringBuilder(header);
+    }
 
     @Override
     public SinkWriter<Long> createWriter(WriterInitContext context) {
@@ -38,7 +42,7 @@ public class WritesInClose implements Sink<Long>, SinkWriter<Long> {
 
     public static void main(String[] arguments) throws Exception {
         var numbers = Numbers.stream();
-        numbers.sinkTo(new WritesInClose()).setParallelism(1);
+        numbers.sinkTo(new WritesInClose(String.join("", arguments))).setParallelism(1);
         numbers.getExecutionEnvironment().execute();
     }
 }
