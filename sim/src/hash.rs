@@ -108,15 +108,15 @@ impl Mixer {
     pub fn contents(&mut self, input: &[u8]) {
         self.word(input.len() as u64);
         let mut lanes = [QuickMixer::new(0), QuickMixer::new(1)];
-        let (rounds, rest) = input.as_chunks::<32>();
-        for round in rounds {
-            let (words, _) = round.as_chunks();
-            let word = |at: usize| u64::from_le_bytes(words[at]);
-            lanes[0].add(word(0), word(1));
-            lanes[1].add(word(2), word(3));
+        let (mut words, _) = input.as_chunks();
+        // A pattern needs no call, also where little is inlined, as in the profile `dev`.
+        while let [a, b, c, d, later @ ..] = words {
+            lanes[0].add(u64::from_le_bytes(*a), u64::from_le_bytes(*b));
+            lanes[1].add(u64::from_le_bytes(*c), u64::from_le_bytes(*d));
+            words = later;
         }
         self.fast_pair(lanes[0].0, lanes[1].0);
-        self.tail(0, rest);
+        self.tail(0, input.as_chunks::<32>().1);
     }
 
     /// Hashes a short string with a tag. The first word holds the tag and the length, so strings
@@ -217,7 +217,7 @@ pub const fn split_mix(state: &mut u64) -> u64 {
 }
 
 /// Returns a 64-bit checksum of contents of any length.
-#[inline]
+#[inline(never)] // Callers in crates without optimisation get this crate's code.
 pub fn checksum(contents: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
     mixer.contents(contents);

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use stormglass_runner::case_header::{CaseHeader, PROGRAM};
 use stormglass_runner::verdict::Verdict;
-use stormglass_sim::hash::{Mixer, fingerprint};
+use stormglass_sim::hash::{Mixer, checksum};
 
 use crate::output::{self, Unwritable};
 use crate::report::Page;
@@ -30,8 +30,7 @@ fn executable_fingerprint() -> io::Result<u64> {
     let file = File::open(std::env::current_exe()?)?;
     let (mut mixer, mut block) = (Mixer::new(), Vec::new());
     while (&file).take(BLOCK_BYTES).read_to_end(&mut block)? > 0 {
-        // Unlike `checksum`, it is not inlined into this crate, which is not optimised.
-        mixer.word(fingerprint(&block));
+        mixer.word(checksum(&block));
         block.clear();
     }
     Ok(mixer.finish64())
