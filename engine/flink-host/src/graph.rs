@@ -31,6 +31,8 @@ pub struct JobSpec {
     pub allowed: Vec<String>,
     /// Absolute path of the statements that fill the embedded database.
     pub database: Option<String>,
+    /// Whether the user's classes report how they use their input, as a survey needs.
+    pub is_watched: bool,
     /// The values of the stand-ins in the arguments and the options.
     #[serde(skip)]
     pub secrets: Secrets,

@@ -26,7 +26,8 @@ pub enum HostRequest<'a> {
     /// Closes the finished tasks of a bounded job. Answered by a list of [`WrittenFile`].
     Files,
     /// Answered, for each source with topics, by the lists of values that it might take.
-    Samples { job: u32 },
+    /// A JVM learns from the probes that a watched job reads, and its next answers improve.
+    Samples { job: u32, are_probes: bool },
     /// Compares the snapshots of a savepoint with the operators of another job, by Flink's rules.
     /// `later` are the snapshots of that job. Answered by a list of [`StateMatch`].
     Match { job: u32, snapshots: &'a [u64], later: &'a [u64] },

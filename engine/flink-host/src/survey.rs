@@ -1,6 +1,7 @@
 //! Finds what a job needs, by trial runs without faults: stand-ins for the connectors that cannot
 //! run, and the sample that reaches the most operators.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -20,9 +21,11 @@ use crate::protocol::{
 /// The values of a sample's keys repeat after this number of records.
 pub const KEYS: usize = 5;
 /// Number of records with which a form is tried.
-const TRIED_RECORDS: usize = 30;
-/// Number of equally good samples that real sinks get: one for each way to write a time.
-const TRIED_CHOICES: usize = 4;
+const TRIED_RECORDS: usize = 60;
+/// Maximum number of samples that real sinks get. A table can refuse a time or a large number.
+const TRIED_CHOICES: usize = 8;
+/// Maximum number of rounds of probes. A job that fails on a missing field shows one per round.
+const MAX_ROUNDS: usize = 100;
 
 /// By source, its values in Base64, or the first exception if the job fails on each guess.
 pub type Samples = BTreeMap<String, Result<Vec<String>, HostFailure>>;
@@ -37,7 +40,7 @@ pub struct Survey {
     pub rows: Result<Vec<usize>, HostFailure>,
 }
 
-/// Surveys a job. `on_replace` gets the name of each connector that it gives up.
+/// Surveys a job. `on_step` gets a sentence before each long step.
 ///
 /// # Errors
 /// If the job cannot be loaded.
@@ -45,16 +48,16 @@ pub fn survey(
     flink: &Arc<FlinkInstallation>,
     mut spec: JobSpec,
     timeout: Span,
-    on_replace: &dyn Fn(&str),
+    on_step: &dyn Fn(&str),
 ) -> Result<Survey, HostFailure> {
     let load = |spec: &JobSpec| LoadedJob::load(Arc::clone(flink), spec.clone(), timeout);
     let (mut replaced, mut choice) = (BTreeMap::new(), None);
     loop {
         let result = load(&spec).and_then(|job| {
             if choice.is_none() {
-                let mut bare = spec.clone();
+                let mut bare = JobSpec { is_watched: true, ..spec.clone() };
                 bare.replaced.extend(real_sinks(&job).cloned());
-                choice = Some(best_samples(&load(&bare)?));
+                choice = Some(best_samples(&load(&bare)?, on_step));
             }
             let (samples, rows) = match choice.clone().expect("it has just been made") {
                 Ok(alike) => try_in_full(&job, alike),
@@ -74,7 +77,7 @@ pub fn survey(
         let Some(name) = failure.connector.as_ref().filter(|it| !spec.replaced.contains(it)) else {
             return result;
         };
-        on_replace(name);
+        on_step(&format!("{name} cannot run here; trying a stand-in"));
         spec.replaced.push(name.clone());
         replaced.insert(name.clone(), failure.clone());
     }
@@ -84,35 +87,72 @@ fn real_sinks(job: &LoadedJob) -> impl Iterator<Item = &String> {
     job.graph.sinks.iter().filter(|sink| sink.is_real()).map(|sink| &sink.name)
 }
 
-/// Chooses for one source after another. Returns the choices that tie for the last, at least one.
-fn best_samples(job: &Arc<LoadedJob>) -> Result<Vec<Samples>, HostFailure> {
-    let request = HostRequest::Samples { job: job.number };
-    let guesses: BTreeMap<String, Vec<Vec<String>>> =
-        with_jvm(std::slice::from_ref(job), |jvm| jvm.ask(&request))?;
+/// Returns the lists of values that each source might take.
+fn guesses(
+    job: &Arc<LoadedJob>,
+    are_probes: bool,
+) -> Result<BTreeMap<String, Vec<Vec<String>>>, HostFailure> {
+    let request = HostRequest::Samples { job: job.number, are_probes };
+    with_jvm(std::slice::from_ref(job), |jvm| jvm.ask(&request))
+}
+
+/// Lets the job read probes until they no longer change. Each can take it further than the last.
+/// The other sources get their best probes so far, so that a join has partners.
+fn probe(job: &Arc<LoadedJob>) -> Result<(), HostFailure> {
+    let (mut known, mut best, mut farthest) = (BTreeSet::new(), Samples::new(), (0, 0));
+    for _ in 0..MAX_ROUNDS {
+        let before = known.len();
+        for (source, forms) in guesses(job, true)? {
+            for form in forms {
+                if !known.insert((source.clone(), form.clone())) {
+                    continue;
+                }
+                let mut tried = best.clone();
+                tried.insert(source.clone(), Ok(form));
+                match trial(job, &tried, usize::MAX).map(|run| reach(&run)) {
+                    Ok(reach) if reach >= farthest => (best, farthest) = (tried, reach),
+                    Err(failure) if failure.kind != HostFailureKind::Exception => {
+                        return Err(failure);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        if known.len() == before {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Chooses for one source after another. Returns the choices for the last that reach the most
+/// operators, at least one, and the best first.
+fn best_samples(job: &Arc<LoadedJob>, on_step: &dyn Fn(&str)) -> Result<Vec<Samples>, HostFailure> {
     let mut best = vec![Samples::new()];
     trial(job, &best[0], TRIED_RECORDS)?;
-    for (source, forms) in guesses {
-        let mut farthest = None;
-        best.truncate(1);
+    on_step("watching how the job reads its input");
+    probe(job)?;
+    for (source, forms) in guesses(job, false)? {
+        on_step(&format!("trying {} kinds of records for {source}", forms.len()));
+        let (mut base, mut ranked) = (best.swap_remove(0), Vec::new());
         for form in forms {
-            let mut tried = best[0].clone();
+            let mut tried = base.clone();
             tried.insert(source.clone(), Ok(form));
-            match trial(job, &tried, TRIED_RECORDS).map(|run| Some(reach(&run))) {
-                Ok(reach) if reach > farthest => (farthest, best) = (reach, vec![tried]),
-                Ok(reach) => best.extend((reach == farthest).then_some(tried)),
-                Err(failure) if !rejects_sample(&failure, &source) => return Err(failure),
-                Err(failure) => _ = best[0].entry(source.clone()).or_insert(Err(failure)),
+            match trial(job, &tried, TRIED_RECORDS) {
+                Ok(run) => ranked.push((reach(&run), tried)),
+                Err(failure) if failure.kind != HostFailureKind::Exception => return Err(failure),
+                Err(failure) => _ = base.entry(source.clone()).or_insert(Err(failure)),
             }
+        }
+        ranked.sort_by_key(|(reach, _)| Reverse(*reach));
+        let most = ranked.first().map(|((operators, _), _)| *operators);
+        ranked.retain(|((operators, _), _)| Some(*operators) == most);
+        best = ranked.into_iter().map(|(_, samples)| samples).collect();
+        if best.is_empty() {
+            best.push(base);
         }
     }
     Ok(best)
-}
-
-/// Whether a failure speaks against the sample of a source, and not against the job.
-fn rejects_sample(failure: &HostFailure, source: &str) -> bool {
-    let is_unreadable = failure.kind == HostFailureKind::Unsupported
-        && failure.connector.as_deref() == Some(source);
-    is_unreadable || failure.kind == HostFailureKind::Exception
 }
 
 /// Returns the first choice that raises no exception, or else the very first, with the number of

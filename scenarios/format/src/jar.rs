@@ -152,6 +152,7 @@ impl JarSettings {
             replaced: self.replace.clone(),
             database: self.database.as_deref().map(absolute),
             allowed: self.allow_access.iter().map(place).collect(),
+            is_watched: false,
         }
     }
 }

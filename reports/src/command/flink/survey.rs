@@ -48,8 +48,8 @@ pub fn survey(args: &SurveyArgs, registry: &Registry) -> Result<CommandResult, E
     if let Some(taken) = [&path, &folder].into_iter().find(|name| Path::new(name).exists()) {
         return Err(Diagnostic::new(taken, "it exists already").help("move or delete it").into());
     }
-    let on_replace = |name: &str| note!("note: {name} cannot run here; trying a stand-in");
-    let found = survey_jar(jar, &args.settings, &folder, registry, &on_replace)?;
+    let on_step = |step: &str| note!("note: {step}");
+    let found = survey_jar(jar, &args.settings, &folder, registry, &on_step)?;
     for (file, source) in &found.files {
         let values = found.survey.samples.get(source).into_iter().flatten().flatten();
         std::fs::create_dir_all(&folder)

@@ -365,6 +365,19 @@ fn a_survey_passes_over_a_guess_that_a_stand_in_cannot_read() {
 
 #[test]
 #[ignore = "slow: JVMs"]
+fn a_survey_learns_from_the_code_that_reads_its_probes() {
+    let Some(project) = Project::new("probes", &FLINK_2) else { return };
+    for job in ["ParsesTexts", "WalksJson"] {
+        project.pack(&format!("{job}.jar"), &format!("right.{job}"));
+        let survey = format!("survey {job}.jar{}", project.kafka_options());
+        let output = project.stormglass(&survey);
+        assert_says(&output, 0, "print has a stand-in, and gets");
+        assert!(!output.out.contains("no sample reaches"), "{}", output.out);
+    }
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
 fn rows_are_compared_without_their_times_and_random_numbers() {
     let Some(project) = Project::new("volatile", &FLINK_2) else { return };
     assert_says(&project.run("right.ReadsClock", ""), 0, "out is compared without `value.3`");

@@ -29,7 +29,7 @@ pub fn survey_jar(
     settings: &[Override],
     folder: &str,
     registry: &Registry,
-    on_replace: &dyn Fn(&str),
+    on_step: &dyn Fn(&str),
 ) -> Result<SurveyedJar, Diagnostic> {
     let text = format!("topology.jar = {{ file = {}, varies = true }}", TreeNode::from(file));
     let origin = SourceText::read(&text, file, settings, &SourceText::default())?;
@@ -38,7 +38,7 @@ pub fn survey_jar(
         .map_err(|mistake| origin.locate_error(mistake))?;
     let flink =
         FlinkInstallation::find(registry.flink()).map_err(|why| Diagnostic::new(file, why))?;
-    let survey = survey(&flink, jar.spec(file, &origin), jar.timeout, on_replace)
+    let survey = survey(&flink, jar.spec(file, &origin), jar.timeout, on_step)
         .map_err(|failure| load_failure(file, &origin, failure))?;
     keys.set("topology.jar.replace", survey.job.spec.replaced.write());
     let mut files = BTreeMap::new();

@@ -40,9 +40,11 @@ final class JsonSchema extends AbstractDeserializationSchema<Object> {
         try {
             return type instanceof StringSerializer ? text : convert(mapper().readTree(text), type);
         } catch (IOException | RuntimeException cause) {
-            throw Sandbox.fail(Failure.Kind.UNSUPPORTED, "the line `" + Texts.brief(text)
-                    + "` must be JSON with the fields of the replaced source's type: "
-                    + cause.getMessage());
+            // A survey tries its next guess after an exception.
+            throw Sandbox.fail(
+                    Sandbox.job().isWatched() ? Failure.Kind.EXCEPTION : Failure.Kind.UNSUPPORTED,
+                    "the line `" + Texts.brief(text) + "` must be JSON with the fields of the "
+                            + "replaced source's type: " + cause.getMessage());
         }
     }
 

@@ -2,6 +2,7 @@ package stormglass.host;
 
 import java.lang.instrument.Instrumentation;
 import stormglass.jvm.Patches;
+import stormglass.samples.Uses;
 import stormglass.sandbox.Sandbox;
 import stormglass.stores.Database;
 import stormglass.stores.Lakes;
@@ -16,6 +17,7 @@ public final class Agent {
         Database.install(patches);
         Lakes.install(patches);
         SchemaRegistry.install(patches);
+        Uses.install(patches);
         // The host takes the graph of a local environment, too.
         patches.instead("org.apache.flink.streaming.api.environment.StreamExecutionEnvironment",
                 "areExplicitEnvironmentsAllowed", call -> true);

@@ -1,5 +1,6 @@
 package stormglass.host;
 
+import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -96,14 +97,15 @@ final class Job {
     }
 
     /** By source, the lists of records that it might take. */
-    Map<String, List<List<byte[]>>> samples() throws Exception {
+    Map<String, List<List<ByteBuffer>>> samples(boolean areProbes) throws Exception {
         Sandbox.enter(code, Sandbox.now(), 0);
         Thread.currentThread().setContextClassLoader(code.mainLoader());
-        Map<String, List<List<byte[]>>> all = new TreeMap<>();
+        Map<String, List<List<ByteBuffer>>> all = new TreeMap<>();
         for (var source : connectors.sources.entrySet()) {
             if (!source.getValue().topics().isEmpty()) {
                 List<Object> parts = connectors.partsFrom(source.getKey());
-                all.put(source.getValue().name(), Samples.of(parts));
+                String name = source.getValue().name();
+                all.put(name, Samples.of(name, parts, areProbes));
             }
         }
         return all;

@@ -10,6 +10,7 @@ import org.apache.flink.api.dag.Pipeline;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
+import stormglass.samples.Watcher;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.RunFolder;
@@ -29,6 +30,9 @@ final class Load {
         this.spec = spec;
         code = new JobCode(GraphCapture.strings(spec.get("class_path")),
                 spec.get("folder").asText(), GraphCapture.strings(spec.get("allowed")));
+        if (spec.path("is_watched").asBoolean()) {
+            code.watchWith(Watcher::watch);
+        }
     }
 
     Job run() throws Exception {

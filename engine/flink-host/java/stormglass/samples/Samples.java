@@ -1,46 +1,59 @@
 package stormglass.samples;
 
+import java.io.InputStream;
 import java.lang.invoke.SerializedLambda;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.function.Function;
 import java.util.regex.Pattern;
 import org.apache.commons.lang3.StringUtils;
 import org.apache.flink.table.types.logical.RowType;
 import org.apache.flink.util.function.FunctionWithException;
+import org.objectweb.asm.Type;
+import org.objectweb.asm.tree.AbstractInsnNode;
+import org.objectweb.asm.tree.LdcInsnNode;
+import org.objectweb.asm.tree.MethodNode;
+import stormglass.jvm.ClassFiles;
+import stormglass.samples.Values.Variant;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Reflection;
+import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
 /** Makes samples in all forms that a source might take. A trial run chooses among them. */
 public final class Samples {
     private static final int MAX_CLASSES = 3;
     private static final List<String> TIMES = Arrays.asList(
-            "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'", "yyyy-MM-dd'T'HH:mm:ss", Values.OF_SQL, null);
+            "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'", Values.OF_SQL, "yyyy-MM-dd'T'HH:mm:ss", null);
 
-    private final Clues clues = new Clues();
-    /** By their first record, which tells the forms apart. */
-    private final Map<ByteBuffer, List<byte[]>> found = new LinkedHashMap<>();
+    private final boolean areProbes;
+    private final Set<Class<?>> classes = new LinkedHashSet<>();
+    private final Set<List<ByteBuffer>> found = new LinkedHashSet<>();
 
-    /** `parts` are the objects of a source and of the operators behind it, the nearest first. */
-    public static List<List<byte[]>> of(List<Object> parts) throws Exception {
-        Samples samples = new Samples();
-        samples.guess(parts);
-        return List.copyOf(samples.found.values());
+    private Samples(boolean areProbes) {
+        this.areProbes = areProbes;
     }
 
-    private void guess(List<Object> parts) throws Exception {
-        Set<Class<?>> classes = clues.classes;
+    /** `parts` are the objects of a source and of the operators behind it, the nearest first. */
+    public static List<List<ByteBuffer>> of(String source, List<Object> parts, boolean areProbes)
+            throws Exception {
+        Samples samples = new Samples(areProbes);
+        samples.guess(source, parts);
+        return List.copyOf(samples.found);
+    }
+
+    private void guess(String source, List<Object> parts) throws Exception {
         for (Object part : parts) {
-            clues.read(part instanceof SerializedLambda lambda
-                    ? Clues.find(lambda.getImplClass()).orElse(Object.class) : part.getClass());
+            addClassesNamedIn(part instanceof SerializedLambda lambda
+                    ? find(lambda.getImplClass()).orElse(Object.class) : part.getClass());
             if (part instanceof Class<?> type && JobCode.isUsers(type)) {
                 classes.add(type);
             } else if (Reflection.isFlinks(part, "AvroDeserializationSchema")) {
@@ -68,8 +81,35 @@ public final class Samples {
             add(values -> bytes(
                     Texts.show(Map.of("op", "c", "after", values.of("", (RowType) row)))));
         }
-        addText(clues::object);
+        add(values -> bytes(Texts.show(values.asUsed("record of " + source, Map.class, 0))));
         add(values -> bytes("" + values.row()));
+    }
+
+    /** Finds the classes that the code gives to a library, as for `readValue`. */
+    private void addClassesNamedIn(Class<?> type) throws Exception {
+        if (!JobCode.isUsers(type) || type.isArray() || type.isHidden()) {
+            return;
+        }
+        String file = Type.getInternalName(type) + ".class";
+        try (InputStream code = type.getClassLoader().getResourceAsStream(file)) {
+            for (MethodNode method : ClassFiles.read(code.readAllBytes()).methods) {
+                for (AbstractInsnNode step : method.instructions) {
+                    if (step instanceof LdcInsnNode load && load.cst instanceof Type named) {
+                        find(named.getInternalName()).ifPresent(classes::add);
+                    }
+                }
+            }
+        }
+    }
+
+    /** A class of the user, by its name in a class file. */
+    private static Optional<Class<?>> find(String name) {
+        try {
+            Class<?> type = Sandbox.job().mainLoader().loadClass(name.replace('/', '.'));
+            return JobCode.isUsers(type) ? Optional.of(type) : Optional.empty();
+        } catch (ClassNotFoundException | LinkageError absent) {
+            return Optional.empty();
+        }
     }
 
     private void addAvro(Object schema) throws Exception {
@@ -79,7 +119,7 @@ public final class Samples {
 
     /** As JSON. The first and likeliest type also comes in snake case, and as CSV. */
     private void addText(Function<Values, Object> record) throws Exception {
-        if (!(record.apply(new Values(0, null, Map.of())) instanceof Map<?, ?> first)
+        if (!(record.apply(new Values(0, null, Variant.PLAIN)) instanceof Map<?, ?> first)
                 || first.isEmpty()) {
             return;
         }
@@ -95,11 +135,17 @@ public final class Samples {
     }
 
     private void add(FunctionWithException<Values, byte[], Exception> form) throws Exception {
-        for (String pattern : TIMES) {
-            ByteBuffer first = ByteBuffer.wrap(form.apply(new Values(0, pattern, clues.choices)));
-            List<byte[]> records = found.computeIfAbsent(first, absent -> new ArrayList<>());
-            while (records.size() < Values.RECORDS) {
-                records.add(form.apply(new Values(records.size(), pattern, clues.choices)));
+        int size = areProbes ? Values.RECORDS_OF_PROBE : Values.RECORDS;
+        for (Variant variant : Variant.values()) {
+            if ((variant == Variant.PROBE) != areProbes) {
+                continue;
+            }
+            for (String pattern : areProbes ? TIMES.subList(0, 2) : TIMES) {
+                List<ByteBuffer> records = new ArrayList<>();
+                for (int row = 0; row < size; row++) {
+                    records.add(ByteBuffer.wrap(form.apply(new Values(row, pattern, variant))));
+                }
+                found.add(records);
             }
         }
     }

@@ -1,7 +1,6 @@
 package stormglass.samples;
 
 import java.lang.annotation.Annotation;
-import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.ParameterizedType;
 import java.lang.reflect.Type;
@@ -9,14 +8,17 @@ import java.time.Instant;
 import java.time.LocalDate;
 import java.time.LocalTime;
 import java.time.ZoneOffset;
+import java.time.ZonedDateTime;
 import java.time.format.DateTimeFormatter;
 import java.time.temporal.Temporal;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Date;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.SplittableRandom;
 import java.util.StringJoiner;
 import java.util.UUID;
 import java.util.function.Predicate;
@@ -33,10 +35,26 @@ import stormglass.sandbox.Reflection;
 
 /**
  * The values of one record. Fields with the same name agree in all sources, and times rise.
- * `pattern` is that of times in text, or null for numbers. `choices` are texts by plain name.
+ * `pattern` is that of times in text, or null for numbers.
  */
-public record Values(int row, String pattern, Map<String, List<String>> choices) {
+public record Values(int row, String pattern, Variant variant) {
+    enum Variant {
+        /** A text is one of the constants with which the job compares it. */
+        CONSTANTS,
+        /** A text can also be none of them, and some numbers are large. */
+        MIXED,
+        PLAIN,
+        /** Mixed, with the mark of its {@link Field} for each text that is no constant. */
+        PROBE;
+
+        boolean isMixed() {
+            return this == MIXED || this == PROBE;
+        }
+    }
+
+
     public static final int RECORDS = 200;
+    static final int RECORDS_OF_PROBE = 30;
     /** Number of values of a field that is neither a time nor unique. `survey.rs` has it, too. */
     private static final int KEYS = 5;
     private static final int MAX_DEPTH = 4;
@@ -44,13 +62,13 @@ public record Values(int row, String pattern, Map<String, List<String>> choices)
             ".*(time(stamp)?|date|edat|millis)(ms|utc)?|(event)?ts(ms)?").asMatchPredicate();
     private static final Predicate<String> UNIQUE =
             Pattern.compile("(event|transaction|txn?|message|request|uu)?id").asMatchPredicate();
-    private static final Pattern DECORATION = Pattern.compile("^get(?=[A-Z])|[^A-Za-z0-9]");
+    private static final Pattern SEPARATOR = Pattern.compile("[^A-Za-z0-9]");
     /** With this pattern, the times in numbers are seconds. */
     static final String OF_SQL = "yyyy-MM-dd HH:mm:ss";
 
-    /** In lower case, without separators and without the prefix of a getter. */
+    /** In lower case, and without separators. */
     static String plain(String name) {
-        return DECORATION.matcher(name).replaceAll("").toLowerCase(Locale.ROOT);
+        return SEPARATOR.matcher(name).replaceAll("").toLowerCase(Locale.ROOT);
     }
 
     /** A tuple of literals. The columns of the key are unique. */
@@ -58,7 +76,7 @@ public record Values(int row, String pattern, Map<String, List<String>> choices)
         StringJoiner tuple = new StringJoiner(", ", "(", ")");
         for (RowType.RowField field : fields) {
             String name = key.contains(field.getName()) ? "id" : field.getName();
-            Object value = new Values(row, OF_SQL, Map.of()).of(name, field.getType());
+            Object value = new Values(row, OF_SQL, Variant.PLAIN).of(name, field.getType());
             tuple.add(value instanceof String ? "'" + value + "'"
                     : value instanceof List ? "ARRAY[]" : "" + value);
         }
@@ -70,31 +88,83 @@ public record Values(int row, String pattern, Map<String, List<String>> choices)
         return 1_700_000_000_000L - 1_000L * (RECORDS - row);
     }
 
-    private String time(String form) {
-        return DateTimeFormatter.ofPattern(form).withZone(ZoneOffset.UTC)
-                .format(Instant.ofEpochMilli(millis()));
+    ZonedDateTime time() {
+        return Instant.ofEpochMilli(millis()).atZone(ZoneOffset.UTC);
     }
 
-    <T> T oneOf(List<T> all) {
-        return all.get(row / KEYS % all.size());
+    private String time(String form) {
+        return DateTimeFormatter.ofPattern(form).format(time());
+    }
+
+    String uuid(String name) {
+        return new UUID(0, number(name, false)).toString();
+    }
+
+    String constant(Class<?> enumeration) {
+        return ((Enum<?>) oneOf(List.of(enumeration.getEnumConstants()))).name();
+    }
+
+    /** Each key gets all in turn, and the keys end with different ones. */
+    private <T> T oneOf(List<T> all) {
+        return all.get((row / KEYS + row % KEYS) % all.size());
     }
 
     /** Other texts are digits, so that they can be parsed as numbers, too. */
     String text(String name) {
-        if (choices.containsKey(plain(name))) {
-            return oneOf(choices.get(plain(name)));
-        }
         boolean isTime = TIME.test(plain(name));
-        return isTime && pattern != null ? time(pattern)
-                : "" + (isTime ? millis() : UNIQUE.test(plain(name)) ? row + 1 : row % KEYS + 1);
+        long digits = isTime ? millis() : UNIQUE.test(plain(name)) ? row + 1 : row % KEYS + 1;
+        return text(name, isTime && pattern != null ? time(pattern) : "" + digits);
+    }
+
+    /** Prefers the form of the field's parser to the guess, and then its constants. */
+    private String text(String name, String guess) {
+        Field field = Field.named(name);
+        if (field.form != null) {
+            return field.form.apply(this);
+        }
+        List<String> choices = new ArrayList<>(field.constants);
+        if (variant == Variant.CONSTANTS && !choices.isEmpty()) {
+            return oneOf(choices);
+        }
+        // Not each parser of times reports a mark, so one probe has the guess for them.
+        boolean isGuessed = OF_SQL.equals(pattern) && TIME.test(plain(name));
+        choices.add(variant == Variant.PROBE && !isGuessed ? field.mark : guess);
+        // Each field draws by itself, because a filter may want one constant and refuse another.
+        int draw = new SplittableRandom(plain(name).hashCode() + row).nextInt(choices.size());
+        return variant == Variant.PLAIN ? guess : choices.get(draw);
     }
 
     long number(String name, boolean isLong) {
         if (TIME.test(plain(name)) && isLong) {
             return OF_SQL.equals(pattern) ? millis() / 1_000 : millis();
         }
-        return UNIQUE.test(plain(name)) ? row + 1
-                : plain(name).endsWith("id") ? row % KEYS + 1 : row * 37 % 89 + 1;
+        boolean isOutlier = variant.isMixed() && row % 11 == 10;
+        return UNIQUE.test(plain(name)) ? row + 1 : plain(name).endsWith("id") ? row % KEYS + 1
+                : (row * 37 % 89 + 1) * (isOutlier ? 1_000 : 1);
+    }
+
+    /** A value of JSON that follows the job's uses of a field; one of `type` if there are none. */
+    Object asUsed(String name, Class<?> type, int depth) {
+        Field field = Field.named(name);
+        Class<?> used = field.type == String.class ? type : field.type;
+        boolean isMap = Map.class.isAssignableFrom(used);
+        Object value = isMap ? Map.of() : of(name, used, depth);
+        if (isMap || !field.members.isEmpty()) {
+            Map<Object, Object> all =
+                    new LinkedHashMap<>(value instanceof Map<?, ?> own ? own : Map.of());
+            // A class may refuse the key, and so end the probe. Its first records have none.
+            if (variant == Variant.PROBE && (all.isEmpty() || row >= RECORDS_OF_PROBE / 2)) {
+                all.put(field.key(depth), 0);
+            }
+            field.members.forEach((member, isRead) -> {
+                // The job may drop a record for a member that it only tests for.
+                if (depth < MAX_DEPTH && (isRead || !variant.isMixed() || row % 2 == 0)) {
+                    all.computeIfAbsent(member, it -> asUsed(member, String.class, depth + 1));
+                }
+            });
+            value = all;
+        }
+        return field.isArray ? Stream.ofNullable(value).toList() : value;
     }
 
     Object of(String name, LogicalType type) {
@@ -118,26 +188,28 @@ public record Values(int row, String pattern, Map<String, List<String>> choices)
         } else if (type.isAssignableFrom(String.class)) {
             return text(name);
         } else if (type == UUID.class) {
-            return new UUID(0, number(name, false)).toString();
+            return uuid(name);
         } else if (type.isEnum()) {
-            return ((Enum<?>) oneOf(List.of(type.getEnumConstants()))).name();
+            return constant(type);
         } else if (type == LocalDate.class || type == LocalTime.class) {
-            return time(type == LocalDate.class ? "yyyy-MM-dd" : "HH:mm:ss");
+            return text(name, time(type == LocalDate.class ? "yyyy-MM-dd" : "HH:mm:ss"));
         } else if (Temporal.class.isAssignableFrom(type) || Date.class.isAssignableFrom(type)) {
-            return pattern == null ? millis() : time(pattern);
+            return pattern == null ? millis() : text(name, time(pattern));
         } else if (Collection.class.isAssignableFrom(type) || type.isArray()) {
             Type item = generic instanceof ParameterizedType list
                     ? list.getActualTypeArguments()[0] : type.getComponentType();
             return Stream.ofNullable(item == null ? null : of(name, item, depth)).toList();
         } else if (Map.class.isAssignableFrom(type)) {
-            return Map.of();
+            boolean takesKey = generic.getTypeName()
+                    .matches("[^<]*(<java.lang.String, java.lang.(String|Object)>)?");
+            return takesKey ? asUsed(name, Map.class, depth) : Map.of();
         }
         return JobCode.isUsers(type) && depth < MAX_DEPTH ? fields(type, depth) : null;
     }
 
     private Map<String, Object> fields(Class<?> type, int depth) {
         Map<String, Object> all = new LinkedHashMap<>();
-        for (Field field : Reflection.instanceFields(type)) {
+        for (var field : Reflection.instanceFields(type)) {
             String name = field.getName();
             for (Annotation mark : field.getAnnotations()) {
                 if (mark.annotationType().getSimpleName().matches("JsonProperty|SerializedName")) {

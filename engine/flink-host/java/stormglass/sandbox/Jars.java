@@ -18,6 +18,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import java.util.zip.ZipEntry;
 import java.util.zip.ZipFile;
@@ -42,6 +43,8 @@ final class Jars extends URLClassLoader {
     /** The classes that a scan has read. Each traced start scans them again. */
     final Map<String, ClassNode> scanned = new HashMap<>();
     boolean embedsDatabase;
+    /** Null outside of a survey. */
+    UnaryOperator<byte[]> watcher;
 
     Jars(List<String> classPath) throws IOException {
         super("libraries", new URL[0], getSystemClassLoader());
@@ -103,7 +106,9 @@ final class Jars extends URLClassLoader {
         try (InputStream stream = url.openStream()) {
             byte[] bytes = stream.readAllBytes();
             bytes = embedsDatabase ? Bytecode.withDatabase(bytes) : bytes;
-            return new Code(Packages.CLIENTS.contain(name) ? bytes : Bytecode.ofJob(bytes),
+            boolean isUsers = !JobCode.isLibrary(name) && !Packages.SHARED.contain(name);
+            byte[] watched = watcher != null && isUsers ? watcher.apply(bytes) : bytes;
+            return new Code(Packages.CLIENTS.contain(name) ? bytes : Bytecode.ofJob(watched),
                     new ProtectionDomain(new CodeSource(origin, (CodeSigner[]) null), null),
                     !Packages.SHARED.contain(name)
                             && CodeScan.hasOnlyConstants(ClassFiles.read(bytes)));

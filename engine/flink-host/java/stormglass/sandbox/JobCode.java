@@ -7,6 +7,7 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
 import java.util.List;
+import java.util.function.UnaryOperator;
 import org.apache.flink.util.FileUtils;
 import org.apache.flink.util.function.ThrowingConsumer;
 
@@ -54,6 +55,15 @@ public final class JobCode {
     public boolean embedDatabase(boolean isAskedFor) {
         jars.embedsDatabase = isAskedFor || addresses.isEmpty();
         return jars.embedsDatabase;
+    }
+
+    /** Call it before any class is loaded. `watcher` rewrites each class of the user. */
+    public void watchWith(UnaryOperator<byte[]> watcher) {
+        jars.watcher = watcher;
+    }
+
+    public boolean isWatched() {
+        return jars.watcher != null;
     }
 
     public boolean mayReachServers() {

@@ -1,0 +1,95 @@
+package stormglass.samples;
+
+import java.text.DateFormat;
+import java.time.format.DateTimeFormatter;
+import java.util.Base64;
+import java.util.Collection;
+import java.util.Date;
+import java.util.Map;
+import java.util.function.BiFunction;
+import stormglass.jvm.Patches;
+import stormglass.sandbox.JobCode;
+
+/** Notes in each {@link Field} what the job does with its mark. */
+public final class Uses {
+    private Uses() {}
+
+    public static void install(Patches patches) {
+        onParse(patches, "java.time.format.DateTimeFormatter", "parse(Best)?\\(", 1,
+                (call, values) -> ((DateTimeFormatter) call[0]).format(values.time()));
+        onParse(patches, "java.text.DateFormat", "parse\\(", 1,
+                (call, values) -> ((DateFormat) call[0]).format(new Date(values.millis())));
+        onParse(patches, "java.lang.Enum", "valueOf", 2,
+                (call, values) -> values.constant((Class<?>) call[1]));
+        onParse(patches, "java.util.UUID", "fromString\\(", 1, (call, values) -> values.uuid("id"));
+        onParse(patches, "java.util.Base64$Decoder", "decode\\(Ljava/lang/S", 1, (call, values) ->
+                Base64.getEncoder().encodeToString(new byte[] {(byte) (values.row() % 99 + 1)}));
+    }
+
+    /** The parser gets a valid text in the place `index` of its call, so that the job continues. */
+    private static void onParse(Patches patches, String type, String method, int index,
+            BiFunction<Object[], Values, String> writer) {
+        patches.before(type, method, call -> {
+            Field field = Field.ofMark(call[index]);
+            if (field != null) {
+                field.form = values -> writer.apply(call, values);
+                call[index] = field.form.apply(new Values(0, null, Values.Variant.PLAIN));
+            }
+        });
+    }
+
+    /** One of the two may be a set or a map of texts. */
+    public static synchronized void onComparison(Object first, Object second) {
+        Field field = Field.ofMark(second);
+        if (field == null && Field.ofMark(first) != null) {
+            Field.ofMark(first).compareWith(second);
+        } else if (field != null && first instanceof Map<?, ?> map) {
+            map.keySet().forEach(field::compareWith);
+        } else if (field != null && first instanceof Collection<?> all) {
+            all.forEach(field::compareWith);
+        } else if (field != null) {
+            field.compareWith(first);
+        }
+    }
+
+    /** A library makes an object of this type from a text, from bytes or from a node. */
+    public static synchronized void onMapping(Object json, Object type) {
+        Field field = Field.ofJson(json);
+        if (field != null && type instanceof Class<?> own && JobCode.isUsers(own)) {
+            field.type = own;
+        }
+    }
+
+    /**
+     * The job calls a node of JSON, or a map. `method` ends with the type to which the job casts
+     * the result. Libraries agree in the words of such names, as in `getAsLong` and `optLong`.
+     */
+    public static synchronized void onAccess(Object node, Object key, String method) {
+        if (key instanceof String text && Field.hasMark(text)) {
+            onComparison(node, key);
+            return;
+        }
+        Field field = Field.ofJson(node);
+        if (field == null) {
+            return;
+        }
+        if (key instanceof String path && !method.startsWith("as")) {
+            for (String name : path.replaceFirst("^/", "").split("/")) {
+                field.members.merge(name, !method.matches("has.*|containsKey"), Boolean::logicalOr);
+                field = Field.named(name);
+            }
+        }
+        if (key instanceof Integer && method.matches("get.*|path")
+                || method.matches(".*(Array|List).*|elements")) {
+            field.isArray = true;
+        } else if (method.matches("iterator|forEach")) {
+            field.isArray |= field.members.isEmpty();
+        } else if (method.matches("(?i).*(long|int|double|float|decimal|number).*")) {
+            field.type = Long.class;
+        } else if (method.matches("(?i).*boolean.*")) {
+            field.type = Boolean.class;
+        } else if (method.matches(".*(Object|Map).*") && field.type == String.class) {
+            field.type = Map.class;
+        }
+    }
+}
