@@ -344,6 +344,7 @@ impl SinkComparison<'_> {
         let has_text = self.lines(&self.found.files).is_some_and(|lines| lines.size() > 0);
         let reason = match self.failure_of_reader(&self.found.files) {
             Some(failure) => failure,
+            None if self.found.rows(self.sink).next().is_none() => "it has got no row".into(),
             None if self.has_table() => "its table ends without a row".into(),
             None => "it writes no table and no file that can be read back".into(),
         };
