@@ -18,7 +18,7 @@ use crate::protocol::{
     HostFailure, HostFailureKind, HostRequest, SessionMode, SourceRecord, SourceSplit, TaskAction,
 };
 
-/// The values of a sample's keys repeat after this number of records.
+/// Number of keys that take turns in a sample.
 pub const KEYS: usize = 5;
 /// Number of records with which a form is tried.
 const TRIED_RECORDS: usize = 60;

@@ -341,7 +341,7 @@ fn a_survey_writes_a_scenario_that_follows_timers_and_times_to_live() {
     for project in Project::on_both("survey") {
         project.pack("job.jar", "right.Visits");
         let survey = format!("survey job.jar{}", project.kafka_options());
-        let names = ["200 made-up records", "remote has a stand-in", "and gets 5 rows"];
+        let names = ["200 made-up records", "remote has a stand-in", "and gets 14 rows"];
         let output = project.stormglass(&survey);
         assert_names(&output, 0, &names);
         assert!(!output.out.contains("--allow-access"), "{}", output.out);
@@ -374,6 +374,17 @@ fn a_survey_learns_from_the_code_that_reads_its_probes() {
         assert_says(&output, 0, "print has a stand-in, and gets");
         assert!(!output.out.contains("no sample reaches"), "{}", output.out);
     }
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
+fn records_of_a_survey_wait_for_their_partners_at_checkpoints() {
+    let Some(project) = Project::new("partners", &FLINK_2) else { return };
+    project.pack("job.jar", "mistakes.WaitsInField");
+    let survey = format!("survey job.jar{}", project.kafka_options());
+    assert_says(&project.stormglass(&survey), 0, "runs the job");
+    let campaign = "campaign job.toml --allow-programs --seeds 10 --jobs 1 --no-shrink";
+    assert_says(&project.stormglass(campaign), 1, "WaitsInField.waiting");
 }
 
 #[test]

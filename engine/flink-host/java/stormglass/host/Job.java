@@ -104,8 +104,7 @@ final class Job {
         for (var source : connectors.sources.entrySet()) {
             if (!source.getValue().topics().isEmpty()) {
                 List<Object> parts = connectors.partsFrom(source.getKey());
-                String name = source.getValue().name();
-                all.put(name, Samples.of(name, parts, areProbes));
+                all.put(source.getValue().name(), Samples.of(all.size(), parts, areProbes));
             }
         }
         return all;

@@ -8,7 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
-import java.util.regex.MatchResult;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Reflection;
@@ -16,13 +16,13 @@ import stormglass.sandbox.Sandbox;
 
 /**
  * The uses that a job has made of all fields with one name. In a probe, a text is the mark of its
- * field, and an object has the mark in an additional key.
+ * field, and an object begins with a key that has the mark.
  */
 final class Field {
     /** Marks are numbers, because a job may parse a text as one. */
     private static final int FIRST_MARK = 1_234_500_000;
     private static final Pattern MARK = Pattern.compile("12345\\d{5}");
-    private static final Pattern KEY = Pattern.compile("#\\d" + MARK);
+    private static final Pattern KEY = Pattern.compile("\\W*#(" + MARK + ")");
     private static final int MAX_CONSTANTS = 8;
     private static final int MAX_KEYS = 200;
     private static final Map<String, Field> BY_NAME = new ConcurrentHashMap<>();
@@ -57,15 +57,15 @@ final class Field {
     /** The field that a text, bytes, a map, a list or a node stand for, or null. */
     static Field ofJson(Object value) {
         if (value instanceof String json) {
-            // The key of the outermost object is the smallest.
-            return ofMark(KEY.matcher(json).results().map(MatchResult::group)
-                    .min(String::compareTo).map(key -> key.substring(2)).orElse(json));
+            Matcher key = KEY.matcher(json);
+            return ofMark(key.lookingAt() ? key.group(1) : json);
         } else if (value instanceof byte[] bytes) {
             return ofJson(new String(bytes, UTF_8));
         } else if (value instanceof Map<?, ?> map) {
             // A cache can be large, and can hold records.
-            return ofJson("" + map.keySet().stream().limit(MAX_KEYS)
-                    .filter(String.class::isInstance).toList());
+            return map.keySet().stream().limit(MAX_KEYS)
+                    .filter(key -> key instanceof String text && text.startsWith("#"))
+                    .findFirst().map(Field::ofJson).orElse(null);
         } else if (value instanceof List<?> list) {
             return list.isEmpty() ? null : ofJson(list.get(0));
         } else if (value == null || value.getClass().getClassLoader() == null
@@ -82,8 +82,8 @@ final class Field {
         return MARK.matcher(text).find();
     }
 
-    String key(int depth) {
-        return "#" + depth + mark;
+    String key() {
+        return "#" + mark;
     }
 
     void compareWith(Object value) {

@@ -31,26 +31,39 @@ import stormglass.sandbox.Texts;
 /** Makes samples in all forms that a source might take. A trial run chooses among them. */
 public final class Samples {
     private static final int MAX_CLASSES = 3;
+    private static final int RECORDS_OF_PROBE = 30;
     private static final List<String> TIMES = Arrays.asList(
             "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'", Values.OF_SQL, "yyyy-MM-dd'T'HH:mm:ss", null);
 
+    private final int source;
     private final boolean areProbes;
     private final Set<Class<?>> classes = new LinkedHashSet<>();
     private final Set<List<ByteBuffer>> found = new LinkedHashSet<>();
 
-    private Samples(boolean areProbes) {
+    private Samples(int source, boolean areProbes) {
+        this.source = source;
         this.areProbes = areProbes;
     }
 
     /** `parts` are the objects of a source and of the operators behind it, the nearest first. */
-    public static List<List<ByteBuffer>> of(String source, List<Object> parts, boolean areProbes)
+    public static List<List<ByteBuffer>> of(int source, List<Object> parts, boolean areProbes)
             throws Exception {
-        Samples samples = new Samples(areProbes);
-        samples.guess(source, parts);
+        Samples samples = new Samples(source, areProbes);
+        String name = "record of source " + source;
+        Field record = Field.named(name);
+        Function<Values, Object> asUsed = values -> values.asUsed(name, Map.class, 0);
+        // Guesses end when the job shows its use. They would get far into a sink for dead letters.
+        if (record.members.isEmpty() && !JobCode.isUsers(record.type)) {
+            samples.guess(parts);
+        }
+        samples.add(values -> bytes(Texts.show(asUsed.apply(values))));
+        if (JobCode.isUsers(record.type)) {
+            samples.addInSnakeCase(asUsed);
+        }
         return List.copyOf(samples.found);
     }
 
-    private void guess(String source, List<Object> parts) throws Exception {
+    private void guess(List<Object> parts) throws Exception {
         for (Object part : parts) {
             addClassesNamedIn(part instanceof SerializedLambda lambda
                     ? find(lambda.getImplClass()).orElse(Object.class) : part.getClass());
@@ -81,7 +94,6 @@ public final class Samples {
             add(values -> bytes(
                     Texts.show(Map.of("op", "c", "after", values.of("", (RowType) row)))));
         }
-        add(values -> bytes(Texts.show(values.asUsed("record of " + source, Map.class, 0))));
         add(values -> bytes("" + values.row()));
     }
 
@@ -119,23 +131,27 @@ public final class Samples {
 
     /** As JSON. The first and likeliest type also comes in snake case, and as CSV. */
     private void addText(Function<Values, Object> record) throws Exception {
-        if (!(record.apply(new Values(0, null, Variant.PLAIN)) instanceof Map<?, ?> first)
+        if (!(record.apply(Values.ofRow(0)) instanceof Map<?, ?> first)
                 || first.isEmpty()) {
             return;
         }
-        Pattern capitalInName = Pattern.compile("(?<=[a-z])[A-Z](?=\\w*\":)");
         boolean isFirst = found.isEmpty();
         add(values -> bytes(Texts.show(record.apply(values))));
-        if (!isFirst) {
-            return;
+        if (isFirst) {
+            addInSnakeCase(record);
+            add(values -> bytes(
+                    StringUtils.join(((Map<?, ?>) record.apply(values)).values(), ",")));
         }
+    }
+
+    private void addInSnakeCase(Function<Values, Object> record) throws Exception {
+        Pattern capitalInName = Pattern.compile("(?<=[a-z])[A-Z](?=\\w*\":)");
         add(values -> bytes(capitalInName.matcher(Texts.show(record.apply(values)))
                 .replaceAll(capital -> "_" + capital.group().toLowerCase(Locale.ROOT))));
-        add(values -> bytes(StringUtils.join(((Map<?, ?>) record.apply(values)).values(), ",")));
     }
 
     private void add(FunctionWithException<Values, byte[], Exception> form) throws Exception {
-        int size = areProbes ? Values.RECORDS_OF_PROBE : Values.RECORDS;
+        int size = areProbes ? RECORDS_OF_PROBE : Values.RECORDS;
         for (Variant variant : Variant.values()) {
             if ((variant == Variant.PROBE) != areProbes) {
                 continue;
@@ -143,7 +159,8 @@ public final class Samples {
             for (String pattern : areProbes ? TIMES.subList(0, 2) : TIMES) {
                 List<ByteBuffer> records = new ArrayList<>();
                 for (int row = 0; row < size; row++) {
-                    records.add(ByteBuffer.wrap(form.apply(new Values(row, pattern, variant))));
+                    Values values = new Values(source, row, pattern, variant);
+                    records.add(ByteBuffer.wrap(form.apply(values)));
                 }
                 found.add(records);
             }

@@ -33,7 +33,7 @@ public final class Uses {
             Field field = Field.ofMark(call[index]);
             if (field != null) {
                 field.form = values -> writer.apply(call, values);
-                call[index] = field.form.apply(new Values(0, null, Values.Variant.PLAIN));
+                call[index] = field.form.apply(Values.ofRow(0));
             }
         });
     }
@@ -55,7 +55,8 @@ public final class Uses {
     /** A library makes an object of this type from a text, from bytes or from a node. */
     public static synchronized void onMapping(Object json, Object type) {
         Field field = Field.ofJson(json);
-        if (field != null && type instanceof Class<?> own && JobCode.isUsers(own)) {
+        if (field != null && type instanceof Class<?> own && JobCode.isUsers(own)
+                && !JobCode.isUsers(field.type)) {
             field.type = own;
         }
     }

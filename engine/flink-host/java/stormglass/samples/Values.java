@@ -35,14 +35,16 @@ import stormglass.sandbox.Reflection;
 
 /**
  * The values of one record. Fields with the same name agree in all sources, and times rise.
- * `pattern` is that of times in text, or null for numbers.
+ * `pattern` is that of times in text, or null for numbers. `source` counts from 0, or is -1.
  */
-public record Values(int row, String pattern, Variant variant) {
+public record Values(int source, int row, String pattern, Variant variant) {
     enum Variant {
         /** A text is one of the constants with which the job compares it. */
         CONSTANTS,
         /** A text can also be none of them, and some numbers are large. */
         MIXED,
+        /** A text is its first constant, which may decide the type of other fields. */
+        FIRST,
         PLAIN,
         /** Mixed, with the mark of its {@link Field} for each text that is no constant. */
         PROBE;
@@ -54,9 +56,11 @@ public record Values(int row, String pattern, Variant variant) {
 
 
     public static final int RECORDS = 200;
-    static final int RECORDS_OF_PROBE = 30;
-    /** Number of values of a field that is neither a time nor unique. `survey.rs` has it, too. */
+    /** Number of keys that take turns. `survey.rs` has it, too. */
     private static final int KEYS = 5;
+    /** In records: the last two keys change after this number, and one source is ahead for each. */
+    private static final int LIFE_OF_KEY = 40;
+    private static final int LEAD = 15;
     private static final int MAX_DEPTH = 4;
     private static final Predicate<String> TIME = Pattern.compile(
             ".*(time(stamp)?|date|edat|millis)(ms|utc)?|(event)?ts(ms)?").asMatchPredicate();
@@ -71,12 +75,16 @@ public record Values(int row, String pattern, Variant variant) {
         return SEPARATOR.matcher(name).replaceAll("").toLowerCase(Locale.ROOT);
     }
 
+    static Values ofRow(int row) {
+        return new Values(-1, row, OF_SQL, Variant.PLAIN);
+    }
+
     /** A tuple of literals. The columns of the key are unique. */
     public static String sqlRow(List<RowType.RowField> fields, List<String> key, int row) {
         StringJoiner tuple = new StringJoiner(", ", "(", ")");
         for (RowType.RowField field : fields) {
             String name = key.contains(field.getName()) ? "id" : field.getName();
-            Object value = new Values(row, OF_SQL, Variant.PLAIN).of(name, field.getType());
+            Object value = ofRow(row).of(name, field.getType());
             tuple.add(value instanceof String ? "'" + value + "'"
                     : value instanceof List ? "ARRAY[]" : "" + value);
         }
@@ -112,7 +120,7 @@ public record Values(int row, String pattern, Variant variant) {
     /** Other texts are digits, so that they can be parsed as numbers, too. */
     String text(String name) {
         boolean isTime = TIME.test(plain(name));
-        long digits = isTime ? millis() : UNIQUE.test(plain(name)) ? row + 1 : row % KEYS + 1;
+        long digits = isTime ? millis() : id(name);
         return text(name, isTime && pattern != null ? time(pattern) : "" + digits);
     }
 
@@ -129,6 +137,10 @@ public record Values(int row, String pattern, Variant variant) {
         // Not each parser of times reports a mark, so one probe has the guess for them.
         boolean isGuessed = OF_SQL.equals(pattern) && TIME.test(plain(name));
         choices.add(variant == Variant.PROBE && !isGuessed ? field.mark : guess);
+        // A probe ends at its first exception, which a text that is no constant may cause.
+        if (variant == Variant.FIRST || variant == Variant.PROBE && row == 0) {
+            return choices.get(0);
+        }
         // Each field draws by itself, because a filter may want one constant and refuse another.
         int draw = new SplittableRandom(plain(name).hashCode() + row).nextInt(choices.size());
         return variant == Variant.PLAIN ? guess : choices.get(draw);
@@ -139,8 +151,17 @@ public record Values(int row, String pattern, Variant variant) {
             return OF_SQL.equals(pattern) ? millis() / 1_000 : millis();
         }
         boolean isOutlier = variant.isMixed() && row % 11 == 10;
-        return UNIQUE.test(plain(name)) ? row + 1 : plain(name).endsWith("id") ? row % KEYS + 1
+        return plain(name).endsWith("id") ? id(name)
                 : (row * 37 % 89 + 1) * (isOutlier ? 1_000 : 1);
+    }
+
+    /** With new keys and leads, some record waits for its partner at most checkpoints. */
+    private int id(String name) {
+        int key = row % KEYS;
+        boolean changes = source >= 0 && key >= KEYS - 2;
+        int place = row + (changes && key % 2 == source % 2 ? LEAD : 0);
+        return 1 + (UNIQUE.test(plain(name)) ? place
+                : changes ? key + place / LIFE_OF_KEY * KEYS : key);
     }
 
     /** A value of JSON that follows the job's uses of a field; one of `type` if there are none. */
@@ -150,12 +171,12 @@ public record Values(int row, String pattern, Variant variant) {
         boolean isMap = Map.class.isAssignableFrom(used);
         Object value = isMap ? Map.of() : of(name, used, depth);
         if (isMap || !field.members.isEmpty()) {
-            Map<Object, Object> all =
-                    new LinkedHashMap<>(value instanceof Map<?, ?> own ? own : Map.of());
+            Map<Object, Object> all = new LinkedHashMap<>();
             // A class may refuse the key, and so end the probe. Its first records have none.
-            if (variant == Variant.PROBE && (all.isEmpty() || row >= RECORDS_OF_PROBE / 2)) {
-                all.put(field.key(depth), 0);
+            if (variant == Variant.PROBE && (!JobCode.isUsers(used) || row > KEYS)) {
+                all.put(field.key(), 0);
             }
+            all.putAll(value instanceof Map<?, ?> own ? own : Map.of());
             field.members.forEach((member, isRead) -> {
                 // The job may drop a record for a member that it only tests for.
                 if (depth < MAX_DEPTH && (isRead || !variant.isMixed() || row % 2 == 0)) {
