@@ -118,7 +118,7 @@ fn skipping_quiet_time_leaves_out_no_call_of_a_program() {
 }
 
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn the_cause_of_wrong_rows_is_named() {
     for (spout, bolt, cause) in [
         (RELIABLE, COUNT, "`work` keeps state in the memory of its child, and lost it"),

@@ -143,7 +143,7 @@ fn saved_jobs_that_their_settings_starve_are_not_judged() {
 }
 
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn reordered_messages_between_brokers_do_not_fill_a_thin_link() {
     run_saved("reordered-replication", 9_878_039, None);
 }

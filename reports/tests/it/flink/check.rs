@@ -17,7 +17,7 @@ pub(super) fn assert_prints(folder: &Folder, arguments: &str, code: i32, part: &
 }
 
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn a_remedy_is_written_and_is_clear() {
     let folder = Folder::new("check-files");
     let check = "check example-mini-batch.sql --seeds 100";

@@ -98,7 +98,7 @@ fn edits_that_rows_hide_do_not_pass() {
 }
 
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn savepoint_hazards_and_state_are_compared() {
     let (folder, sums) = (&Folder::new("review-state"), &sums());
     edit(folder, [sums, "SUM(a)", "SUM(b)"], "--out mixed", 1, "restore:mixed");

@@ -56,7 +56,7 @@ fn a_half_loaded_job_is_as_calculated() {
 }
 
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn a_rescale_in_the_job_does_not_change_its_plot() {
     let folder = folder_with("plot-rescaled", HALF_LOADED);
     let plain = json(&folder, "plot job.toml --seeds 1");
@@ -141,7 +141,7 @@ fn the_worst_case_of_the_advice_is_reached_by_a_run() {
 
 /// The files of remote checkpoints hold up to ten versions of each of the 20 rows.
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn the_model_of_remote_state_has_each_row_once() {
     let job = "name = 'remote'
         topology.name = 'word-count'

@@ -28,7 +28,7 @@ fn jobs_that_keep_up_hold() {
 }
 
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn overload_is_named_with_its_component() {
     let check = |number| {
         let setup = setup(&scenario(number, (120, 300), ""), number);

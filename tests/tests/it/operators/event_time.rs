@@ -170,7 +170,7 @@ fn by_second(aggregate: &'static dyn Aggregate) -> TopologyBuilder {
 /// Results that are declared to depend only on event time are compared with those of the whole
 /// input in event-time order.
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn results_that_follow_from_the_order_of_arrival_are_noticed() {
     let registry = Registry::default()
         .with("counts", || by_second(COUNT))

@@ -179,7 +179,7 @@ fn answers_to_nobody_and_second_answers() {
 
 /// Thousands of operations of eight clients, many without a reply, are checked quickly.
 #[test]
-#[ignore = "slow: a few seconds"]
+#[ignore = "slow: over ten seconds"]
 fn checks_a_large_history_quickly() {
     let mut lines: Vec<HistoryEntry> = Vec::new();
     let (mut value, mut n) = (0_u64, 1);
