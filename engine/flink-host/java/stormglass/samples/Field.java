@@ -7,7 +7,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.function.Function;
+import java.util.function.BiFunction;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import stormglass.sandbox.JobCode;
@@ -35,8 +35,8 @@ final class Field {
     final List<String> constants = new ArrayList<>();
     Class<?> type = String.class;
     boolean isArray;
-    /** Writes a text that its parser takes; null if no parser has got it. */
-    Function<Values, String> form;
+    /** Writes a text that its parser takes, given its name; null if no parser has got it. */
+    BiFunction<Values, String, String> form;
 
     /** A job that is not watched has no uses. */
     static Field named(String name) {

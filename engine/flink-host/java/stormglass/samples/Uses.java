@@ -6,34 +6,39 @@ import java.util.Base64;
 import java.util.Collection;
 import java.util.Date;
 import java.util.Map;
-import java.util.function.BiFunction;
 import stormglass.jvm.Patches;
 import stormglass.sandbox.JobCode;
 
 /** Notes in each {@link Field} what the job does with its mark. */
 public final class Uses {
+    /** Writes a text that the parser of a call takes. */
+    private interface Form {
+        String write(Object[] call, Values values, String name);
+    }
+
     private Uses() {}
 
     public static void install(Patches patches) {
         onParse(patches, "java.time.format.DateTimeFormatter", "parse(Best)?\\(", 1,
-                (call, values) -> ((DateTimeFormatter) call[0]).format(values.time()));
+                (call, values, name) -> ((DateTimeFormatter) call[0]).format(values.time()));
         onParse(patches, "java.text.DateFormat", "parse\\(", 1,
-                (call, values) -> ((DateFormat) call[0]).format(new Date(values.millis())));
+                (call, values, name) -> ((DateFormat) call[0]).format(new Date(values.millis())));
         onParse(patches, "java.lang.Enum", "valueOf", 2,
-                (call, values) -> values.constant((Class<?>) call[1]));
-        onParse(patches, "java.util.UUID", "fromString\\(", 1, (call, values) -> values.uuid("id"));
-        onParse(patches, "java.util.Base64$Decoder", "decode\\(Ljava/lang/S", 1, (call, values) ->
-                Base64.getEncoder().encodeToString(new byte[] {(byte) (values.row() % 99 + 1)}));
+                (call, values, name) -> values.constant((Class<?>) call[1]));
+        onParse(patches, "java.util.UUID", "fromString\\(", 1,
+                (call, values, name) -> values.uuid(name));
+        onParse(patches, "java.util.Base64$Decoder", "decode\\(Ljava/lang/S", 1,
+                (call, values, name) -> Base64.getEncoder()
+                        .encodeToString(new byte[] {(byte) (values.row() % 99 + 1)}));
     }
 
     /** The parser gets a valid text in the place `index` of its call, so that the job continues. */
-    private static void onParse(Patches patches, String type, String method, int index,
-            BiFunction<Object[], Values, String> writer) {
+    private static void onParse(Patches patches, String type, String method, int index, Form form) {
         patches.before(type, method, call -> {
             Field field = Field.ofMark(call[index]);
             if (field != null) {
-                field.form = values -> writer.apply(call, values);
-                call[index] = field.form.apply(Values.ofRow(0));
+                field.form = (values, name) -> form.write(call, values, name);
+                call[index] = form.write(call, Values.ofRow(0), "");
             }
         });
     }

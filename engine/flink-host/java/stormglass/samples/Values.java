@@ -54,12 +54,12 @@ public record Values(int source, int row, String pattern, Variant variant) {
         }
     }
 
-
     public static final int RECORDS = 200;
     /** Number of keys that take turns. `survey.rs` has it, too. */
     private static final int KEYS = 5;
-    /** In records: the last two keys change after this number, and one source is ahead for each. */
+    /** Number of records after which the last two keys change. */
     private static final int LIFE_OF_KEY = 40;
+    /** Number of records by which each source is ahead of the next for one of these keys. */
     private static final int LEAD = 15;
     private static final int MAX_DEPTH = 4;
     private static final Predicate<String> TIME = Pattern.compile(
@@ -128,7 +128,7 @@ public record Values(int source, int row, String pattern, Variant variant) {
     private String text(String name, String guess) {
         Field field = Field.named(name);
         if (field.form != null) {
-            return field.form.apply(this);
+            return field.form.apply(this, name);
         }
         List<String> choices = new ArrayList<>(field.constants);
         if (variant == Variant.CONSTANTS && !choices.isEmpty()) {
@@ -155,7 +155,7 @@ public record Values(int source, int row, String pattern, Variant variant) {
                 : (row * 37 % 89 + 1) * (isOutlier ? 1_000 : 1);
     }
 
-    /** With new keys and leads, some record waits for its partner at most checkpoints. */
+    /** New keys and leads let records wait for their partners throughout a sample. */
     private int id(String name) {
         int key = row % KEYS;
         boolean changes = source >= 0 && key >= KEYS - 2;
