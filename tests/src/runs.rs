@@ -110,8 +110,16 @@ const MAX_THREADS: usize = 8;
 
 /// Maps the items on several cores, and keeps their order.
 pub fn map_in_parallel<T: Sync, R: Send>(items: &[T], map: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    map_on_threads(job_count(None).min(MAX_THREADS), items, map)
+}
+
+/// Maps the items on a given number of threads, and keeps their order.
+pub fn map_on_threads<T: Sync, R: Send>(
+    threads: usize,
+    items: &[T],
+    map: impl Fn(&T) -> R + Sync,
+) -> Vec<R> {
     let map_item = |at: u64| Ok::<R, Infallible>(map(&items[at as usize]));
-    let threads = job_count(None).min(MAX_THREADS);
     let indices = 0..items.len() as u64;
     let mut results = Vec::new();
     let Ok(()) = parallel::run(&map_item, threads, indices, &|_| true, |result| {

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use serde_json::Value;
+use stormglass_tests::runs::map_on_threads;
 
 mod brokers;
 mod cassandra;
@@ -140,6 +141,9 @@ const SYSTEMS: &[System] = &[
     },
 ];
 
+/// Number of cases that run at once. Those with a child process mostly wait for its late answers.
+const THREADS: usize = 4;
+
 /// Environment variable that overrides the folder of cases.
 const GOLDEN_DIR_VAR: &str = "STORMGLASS_GOLDEN";
 
@@ -185,28 +189,28 @@ fn recorded_traces_are_reproduced() {
     let (mut total, mut by_system) = (Counts::default(), BTreeMap::<&str, Counts>::new());
     let mut skipped = BTreeMap::<(&str, &str), u32>::new();
     let mut unknown = BTreeMap::<String, u32>::new();
+    let mut known = Vec::new();
     for folder in entries(&root).into_iter().filter(|path| path.is_dir()) {
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         for case in entries(&folder).iter().flat_map(|path| cases(path)) {
             let version = case["system"].as_str().unwrap_or_default();
-            let system = SYSTEMS.iter().find(|system| (system.handles_case)(&name, version));
-            let Some(system) = system else {
-                *unknown.entry(name.to_string()).or_default() += 1;
-                continue;
-            };
-            let name = format!("{}/{}", system.name, case["case"].as_str().unwrap_or("?"));
-            let outcome = run_case(system, &case);
-            total.add(&outcome);
-            by_system.entry(system.name).or_default().add(&outcome);
-            match outcome {
-                Outcome::Equal => {}
-                Outcome::Skipped(missing) => {
-                    *skipped.entry((system.name, missing)).or_default() += 1
-                }
-                Outcome::Differs(first) => println!("{name} differs\n{first}"),
-                Outcome::DiffersByDesign(rule) => println!("{name} differs on purpose: {rule}"),
-                Outcome::NotRun(what) => println!("{name} is not run here: {what}"),
+            match SYSTEMS.iter().find(|system| (system.handles_case)(&name, version)) {
+                Some(system) => known.push((system, case)),
+                None => *unknown.entry(name.to_string()).or_default() += 1,
             }
+        }
+    }
+    let outcomes = map_on_threads(THREADS, &known, |(system, case)| run_case(system, case));
+    for ((system, case), outcome) in known.iter().zip(outcomes) {
+        let name = format!("{}/{}", system.name, case["case"].as_str().unwrap_or("?"));
+        total.add(&outcome);
+        by_system.entry(system.name).or_default().add(&outcome);
+        match outcome {
+            Outcome::Equal => {}
+            Outcome::Skipped(missing) => *skipped.entry((system.name, missing)).or_default() += 1,
+            Outcome::Differs(first) => println!("{name} differs\n{first}"),
+            Outcome::DiffersByDesign(rule) => println!("{name} differs on purpose: {rule}"),
+            Outcome::NotRun(what) => println!("{name} is not run here: {what}"),
         }
     }
     for ((system, missing), cases) in &skipped {
