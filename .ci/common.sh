@@ -43,6 +43,10 @@ need_tool() {
 
 download_for_tests() {
   need pip3 python3-pip
+  # The shim of a version manager takes longer to start than Python, and tests start hundreds.
+  if [[ $(command -v python3) == */shims/* ]]; then
+    PATH=$(dirname "$(python3 -c 'import sys; print(sys.executable)')"):$PATH
+  fi
   python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv
   need curl curl
   need ps procps
