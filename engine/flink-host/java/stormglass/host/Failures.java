@@ -59,6 +59,8 @@ public final class Failures {
                 .toList();
         if (frames.isEmpty()) {
             frames = Arrays.stream(causes.get(0).getStackTrace())
+                    // The JVM changes these frames once a method has been called often.
+                    .takeWhile(frame -> !frame.getClassName().startsWith("jdk.internal.reflect."))
                     .limit(2)
                     .map(frame -> frame.getClassName() + "." + frame.getMethodName())
                     .toList();
