@@ -46,14 +46,21 @@ public final class Database {
             (COPY | UPDATE | DELETE\\s+FROM | (CREATE|ALTER|INSERT|LOAD|MERGE|REPLACE)
                 .*? \\b (TABLE|VIEW|INTO(\\s+TABLE\\b)?|(UNIQUE|TRIGGER) .*? \\sON))
             (\\s+ (IF|NOT|EXISTS|ONLY)\\b)* \\s+ (\\S+\\.)? \\W? (?<name>\\w+)""");
+    /** These statements can change each table that they name. */
+    private static final Pattern OF_MANY_TABLES = Pattern.compile(
+            "(?i)\\s*(DO|CALL|WITH|TRUNCATE|RENAME|CREATE(\\s+OR\\s+REPLACE)?\\s+RULE)\\b");
     private static final Map<JobCode, Contents> CONTENTS = new WeakHashMap<>();
     /** `main` has its own, because it can run again within a session. */
     private static final Map<Dialect, Database> OF_MAIN = new EnumMap<>(Dialect.class);
     private static final Map<Dialect, Database> OF_TASKS = new EnumMap<>(Dialect.class);
+    /** The halves of a session's UUIDs. None may repeat, although calls can have the same seed. */
+    private static final Set<Long> DRAWN = new HashSet<>();
 
     /** The statements that make the database of `main` and of tasks, and the traces of the Load. */
-    private record Contents(List<String> given, Map<Dialect, List<String>> loaded,
+    private record Contents(List<String> given, Map<Dialect, Setup> loaded,
             List<String> notes, Set<Use> uses) {}
+
+    private record Setup(List<String> statements, Map<String, String> flaws) {}
 
     /** A statement that has run, with its sink and its address. Both may be null. */
     record Use(String sql, Integer sink, String address) {}
@@ -62,8 +69,8 @@ public final class Database {
     final List<Link> links = new CopyOnWriteArrayList<>();
     /** The transactions of XA that wait for their commit. They belong to no connection. */
     final Map<Link.Id, Transaction> prepared = new LinkedHashMap<>();
-    /** The statements of its setup that have failed, each with the reason. */
-    private final Map<String, String> failed = new LinkedHashMap<>();
+    /** By the name of a table, the first failure of its setup. */
+    private final Map<String, String> flaws = new LinkedHashMap<>();
     private final String url;
     private final Statement own;
 
@@ -81,6 +88,15 @@ public final class Database {
         patches.before(factory, "createDynamicTableSink",
                 FunctionUtils.uncheckedConsumer(call -> declare(call[1], 0)));
         patches.instead("org.h2.util.MathUtils", "getSecureRandom", call -> new SecureRandom());
+        patches.instead("org.h2.util.MathUtils", "secureRandomLong", call -> drawOnce());
+    }
+
+    private static long drawOnce() {
+        long number;
+        do {
+            number = new SecureRandom().nextLong();
+        } while (!DRAWN.add(number));
+        return number;
     }
 
     /** Begins a Load. `file` has the user's statements, or is null. */
@@ -101,8 +117,7 @@ public final class Database {
             List<String> loaded = new ArrayList<>();
             database.query("SCRIPT NOPASSWORDS NOSETTINGS NOVERSION")
                     .forEach(row -> row.values().forEach(sql -> loaded.add((String) sql)));
-            loaded.addAll(database.failed.keySet());
-            contents.loaded.put(dialect, loaded);
+            contents.loaded.put(dialect, new Setup(loaded, database.flaws));
             contents.uses.addAll(database.uses);
         }
         reset();
@@ -116,6 +131,7 @@ public final class Database {
             }
             open.clear();
         }
+        DRAWN.clear();
     }
 
     static synchronized Database at(String address) throws SQLException {
@@ -124,8 +140,12 @@ public final class Database {
         if (!open.containsKey(dialect)) {
             open.put(dialect, new Database(dialect));
             Contents contents = CONTENTS.get(Sandbox.job());
-            List<String> loaded = contents.loaded.getOrDefault(dialect, contents.given);
-            (open == OF_MAIN ? contents.given : loaded).forEach(open.get(dialect)::execute);
+            Setup given = new Setup(contents.given, Map.of());
+            Setup setup = open == OF_MAIN ? given : contents.loaded.getOrDefault(dialect, given);
+            open.get(dialect).flaws.putAll(setup.flaws);
+            for (String sql : setup.statements) {
+                open.get(dialect).execute(sql);
+            }
             open.get(dialect).resumeSerials();
         }
         return open.get(dialect);
@@ -146,21 +166,31 @@ public final class Database {
         return new JdbcConnection(url, new Properties(), "job", "", false);
     }
 
-    private void execute(String sql) {
+    private void execute(String sql) throws SQLException {
         try {
             own.execute(Dialect.translate(sql));
         } catch (SQLException error) {
-            failed.put(sql, flaw(sql).orElse(Objects.toString(Dialect.gap(error, sql),
-                    "refuses a statement: " + Texts.brief(error.getMessage()))));
+            String reason = flaw(sql).orElse(Objects.toString(Dialect.gap(error, sql),
+                    "refuses a statement: " + Texts.brief(error.getMessage())));
+            subjects(sql).forEach(table -> flaws.putIfAbsent(table, reason));
         }
+    }
+
+    private List<String> subjects(String sql) throws SQLException {
+        Matcher subject = SUBJECT.matcher(sql);
+        if (subject.lookingAt()) {
+            return List.of(subject.group("name"));
+        } else if (!OF_MANY_TABLES.matcher(sql).lookingAt()) {
+            return List.of();
+        }
+        return tables().stream().map(table -> table.replaceAll(".*\\.|\"", ""))
+                .filter(name -> mentions(sql, name)).toList();
     }
 
     /** A dump has much that H2 lacks. Returns the first such failure that bears on a statement. */
     Optional<String> flaw(String sql) {
-        return failed.keySet().stream().filter(statement -> {
-            Matcher subject = SUBJECT.matcher(statement);
-            return subject.lookingAt() && mentions(sql, subject.group("name"));
-        }).findFirst().map(failed::get);
+        return flaws.keySet().stream()
+                .filter(table -> mentions(sql, table)).findFirst().map(flaws::get);
     }
 
     private static boolean mentions(String sql, String name) {
