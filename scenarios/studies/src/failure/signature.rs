@@ -2,7 +2,7 @@
 //! that broke it, and the phase of the run.
 
 use stormglass_runner::signature::Signature;
-use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::{RunOutcome, Unjudged, Why};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation};
 use stormglass_verdict::pending::Obstacle;
 
@@ -10,9 +10,13 @@ use stormglass_verdict::pending::Obstacle;
 /// role of the responsible processes, or `cluster`.
 pub fn signature(outcome: &RunOutcome) -> Option<Signature> {
     let violation = outcome.violations().first()?;
+    let component = match &violation.finding {
+        Finding::OperatorDiverged { operator, .. } => operator.0.clone(),
+        _ => violation.subject.to_string(),
+    };
     Some(Signature {
         invariant: violation.invariant().name().to_string(),
-        component: violation.subject.to_string(),
+        component,
         phase: phase(violation, outcome).to_string(),
     })
 }
@@ -34,6 +38,7 @@ impl FailureKey {
                 Some(message.0.chars().take_while(|c| !c.is_ascii_digit()).collect())
             }
             Finding::HazardOccurred { hazard, .. } => Some(hazard.0.clone()),
+            Finding::OperatorDiverged { operator, .. } => Some(operator.0.clone()),
             Finding::UpgradeHarmed { effect, .. } => Some(effect.0.clone()),
             // Without `activate`, for example, any job stands still.
             Finding::Unfinished { what } => match what.obstacle {
@@ -49,8 +54,13 @@ impl FailureKey {
 
 /// Returns the phase of the run in which the violation occurred: `calm` before the first fault;
 /// the phase of a restart; `lull` after the last fault and all restarts; otherwise `storm`. For
-/// thresholds and expected rows, which cover the whole run, it is `run`.
+/// thresholds and expected rows, which cover the whole run, it is `run`; for an operator that
+/// throws after each restore, `restore`.
 fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
+    let throws = |doubt: &Unjudged| matches!(doubt.why, Why::CodeFails { .. });
+    if violation.invariant() == Invariant::SameRows && outcome.findings.doubts.iter().any(throws) {
+        return "restore";
+    }
     if matches!(
         violation.invariant(),
         Invariant::Threshold | Invariant::ExpectedRows | Invariant::SameRows | Invariant::Hazard
