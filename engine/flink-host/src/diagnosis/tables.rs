@@ -92,6 +92,10 @@ impl SinkComparison<'_> {
             }
             true => "it has committed rows that a restore gives it again",
             false if lacking > changed => self.cause_of_damage(true),
+            false if changed > 0 => {
+                "a restore repeats its writes or loses some; let each set the whole row of a \
+                 primary key, and flush them at a checkpoint"
+            }
             false => "a restore repeats its writes; let each set the whole row of a primary key",
         };
         let (difference, rows) = found.difference_from(right);
