@@ -27,7 +27,8 @@ pub enum HostRequest<'a> {
     Files,
     /// Answered, for each source with topics, by the lists of values that it might take.
     /// A JVM learns from the probes that a watched job reads, and its next answers improve.
-    Samples { job: u32, are_probes: bool },
+    /// `unique_id` is the index of the id that does not repeat, among those of all sources.
+    Samples { job: u32, are_probes: bool, unique_id: Option<usize> },
     /// Compares the snapshots of a savepoint with the operators of another job, by Flink's rules.
     /// `later` are the snapshots of that job. Answered by a list of [`StateMatch`].
     Match { job: u32, snapshots: &'a [u64], later: &'a [u64] },

@@ -2,6 +2,7 @@
 //! run, and the sample that reaches the most operators.
 
 use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -24,6 +25,8 @@ pub const KEYS: usize = 5;
 const TRIED_RECORDS: usize = 60;
 /// Maximum number of samples that real sinks get. A table can refuse a time or a large number.
 const TRIED_CHOICES: usize = 8;
+/// Maximum number of ids that are tried as the primary key of a table.
+const TRIED_IDS: usize = 5;
 /// Maximum number of rounds of probes. A job that fails on a missing field shows one per round.
 const MAX_ROUNDS: usize = 100;
 
@@ -40,6 +43,15 @@ pub struct Survey {
     pub rows: Result<Vec<usize>, HostFailure>,
 }
 
+impl Survey {
+    fn failure_of_sink(&self) -> Option<&HostFailure> {
+        let failure = self.rows.as_ref().err()?;
+        real_sinks(&self.job)
+            .any(|sink| failure.connector.as_ref() == Some(sink))
+            .then_some(failure)
+    }
+}
+
 /// Surveys a job. `on_step` gets a sentence before each long step.
 ///
 /// # Errors
@@ -51,28 +63,28 @@ pub fn survey(
     on_step: &dyn Fn(&str),
 ) -> Result<Survey, HostFailure> {
     let load = |spec: &JobSpec| LoadedJob::load(Arc::clone(flink), spec.clone(), timeout);
-    let (mut replaced, mut choice) = (BTreeMap::new(), None);
+    let (mut replaced, mut choices) = (BTreeMap::new(), BTreeMap::new());
     loop {
         let result = load(&spec).and_then(|job| {
-            if choice.is_none() {
-                let mut bare = JobSpec { is_watched: true, ..spec.clone() };
-                bare.replaced.extend(real_sinks(&job).cloned());
-                choice = Some(best_samples(&load(&bare)?, on_step));
-            }
-            let (samples, rows) = match choice.clone().expect("it has just been made") {
-                Ok(alike) => try_in_full(&job, alike),
-                Err(failure) => (Samples::new(), Err(failure)),
+            let mut bare = JobSpec { is_watched: true, ..spec.clone() };
+            bare.replaced.extend(real_sinks(&job).cloned());
+            let try_with = |unique_id| {
+                let choice = match choices.entry(unique_id) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => {
+                        new.insert(best_samples(&load(&bare)?, unique_id, on_step))
+                    }
+                };
+                let (samples, rows) = match choice.clone() {
+                    Ok(alike) => try_in_full(&job, alike),
+                    Err(failure) => (Samples::new(), Err(failure)),
+                };
+                Ok(Survey { job: Arc::clone(&job), replaced: replaced.clone(), samples, rows })
             };
-            Ok(Survey { job, replaced: replaced.clone(), samples, rows })
+            try_unique_ids(try_with, on_step)
         });
-        let failure = match &result {
-            Ok(Survey { job, rows: Err(failure), .. })
-                if real_sinks(job).any(|sink| failure.connector.as_ref() == Some(sink)) =>
-            {
-                failure
-            }
-            Ok(_) => return result,
-            Err(failure) => failure,
+        let Some(failure) = result.as_ref().map_or_else(Some, Survey::failure_of_sink) else {
+            return result;
         };
         let Some(name) = failure.connector.as_ref().filter(|it| !spec.replaced.contains(it)) else {
             return result;
@@ -83,6 +95,35 @@ pub fn survey(
     }
 }
 
+/// Ids repeat, so that a job uses its keyed state. If a real sink throws, its table may have one of
+/// them as its key. Returns the first survey in which that sink gets rows or a sink cannot run at
+/// all, or else that with repeated ids.
+fn try_unique_ids(
+    mut try_with: impl FnMut(Option<usize>) -> Result<Survey, HostFailure>,
+    on_step: &dyn Fn(&str),
+) -> Result<Survey, HostFailure> {
+    let usual = try_with(None)?;
+    let Some(HostFailure { kind: HostFailureKind::Exception, connector: Some(name), .. }) =
+        usual.failure_of_sink()
+    else {
+        return Ok(usual);
+    };
+    on_step(&format!("{name} throws an exception; trying ids that do not repeat"));
+    for id in 0..TRIED_IDS {
+        let other = try_with(Some(id))?;
+        let mut sinks = other.job.graph.sinks.iter().zip(other.rows.iter().flatten());
+        let is_cured = sinks.any(|(sink, rows)| sink.name == *name && *rows > 0);
+        let needs_stand_in = |failure: &HostFailure| failure.kind != HostFailureKind::Exception;
+        if is_cured || other.failure_of_sink().is_some_and(needs_stand_in) {
+            return Ok(other);
+        }
+        if other.samples == usual.samples {
+            break;
+        }
+    }
+    Ok(usual)
+}
+
 fn real_sinks(job: &LoadedJob) -> impl Iterator<Item = &String> {
     job.graph.sinks.iter().filter(|sink| sink.is_real()).map(|sink| &sink.name)
 }
@@ -91,8 +132,9 @@ fn real_sinks(job: &LoadedJob) -> impl Iterator<Item = &String> {
 fn guesses(
     job: &Arc<LoadedJob>,
     are_probes: bool,
+    unique_id: Option<usize>,
 ) -> Result<BTreeMap<String, Vec<Vec<String>>>, HostFailure> {
-    let request = HostRequest::Samples { job: job.number, are_probes };
+    let request = HostRequest::Samples { job: job.number, are_probes, unique_id };
     with_jvm(std::slice::from_ref(job), |jvm| jvm.ask(&request))
 }
 
@@ -102,7 +144,7 @@ fn probe(job: &Arc<LoadedJob>) -> Result<(), HostFailure> {
     let (mut known, mut best, mut farthest) = (BTreeSet::new(), Samples::new(), (0, 0));
     for _ in 0..MAX_ROUNDS {
         let before = known.len();
-        for (source, forms) in guesses(job, true)? {
+        for (source, forms) in guesses(job, true, None)? {
             for form in forms {
                 if !known.insert((source.clone(), form.clone())) {
                     continue;
@@ -127,12 +169,16 @@ fn probe(job: &Arc<LoadedJob>) -> Result<(), HostFailure> {
 
 /// Chooses for one source after another. Returns the choices for the last that reach the most
 /// operators, at least one, and the best first.
-fn best_samples(job: &Arc<LoadedJob>, on_step: &dyn Fn(&str)) -> Result<Vec<Samples>, HostFailure> {
+fn best_samples(
+    job: &Arc<LoadedJob>,
+    unique_id: Option<usize>,
+    on_step: &dyn Fn(&str),
+) -> Result<Vec<Samples>, HostFailure> {
     let mut best = vec![Samples::new()];
     trial(job, &best[0], TRIED_RECORDS)?;
     on_step("watching how the job reads its input");
     probe(job)?;
-    for (source, forms) in guesses(job, false)? {
+    for (source, forms) in guesses(job, false, unique_id)? {
         on_step(&format!("trying {} kinds of records for {source}", forms.len()));
         let (mut base, mut ranked) = (best.swap_remove(0), Vec::new());
         for form in forms {

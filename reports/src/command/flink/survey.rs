@@ -5,6 +5,7 @@ use std::path::Path;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use stormglass_flink_host::graph::JobSinkKind;
+use stormglass_flink_host::protocol::HostFailureKind;
 use stormglass_flink_host::survey::{KEYS, Survey};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
@@ -111,5 +112,9 @@ fn page(found: &SurveyedJar, path: &str) -> Page {
     }
     page.lead
         .each("replaced", replaced.iter().map(|(name, why)| format!("{name}: {}", why.message)));
+    if replaced.values().any(|why| why.kind == HostFailureKind::Exception) {
+        let advice = "if made-up records cause an exception, edit them, and remove the sink from";
+        page.lead.line("help", format!("{advice} `replace` in {path}"));
+    }
     page
 }

@@ -97,14 +97,16 @@ final class Job {
     }
 
     /** By source, the lists of records that it might take. */
-    Map<String, List<List<ByteBuffer>>> samples(boolean areProbes) throws Exception {
+    Map<String, List<List<ByteBuffer>>> samples(boolean areProbes, int uniqueId) throws Exception {
         Sandbox.enter(code, Sandbox.now(), 0);
         Thread.currentThread().setContextClassLoader(code.mainLoader());
         Map<String, List<List<ByteBuffer>>> all = new TreeMap<>();
+        var isUnique = Samples.idAt(uniqueId);
         for (var source : connectors.sources.entrySet()) {
             if (!source.getValue().topics().isEmpty()) {
                 List<Object> parts = connectors.partsFrom(source.getKey());
-                all.put(source.getValue().name(), Samples.of(all.size(), parts, areProbes));
+                all.put(source.getValue().name(),
+                        Samples.of(all.size(), parts, areProbes, isUnique));
             }
         }
         return all;

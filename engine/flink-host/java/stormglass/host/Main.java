@@ -113,7 +113,8 @@ public final class Main {
                 Sandbox.enter(Sandbox.job(), Sandbox.now(), 0);
                 yield WrittenFile.list(!Outlet.KEPT.containsValue(null), Failures::rootCause);
             }
-            case "samples" -> jobs.get(job).samples(request.get("are_probes").asBoolean());
+            case "samples" -> jobs.get(job).samples(
+                    request.get("are_probes").asBoolean(), request.path("unique_id").asInt(-1));
             case "match" -> new Match(jobs.get(job),
                     snapshots(request.get("snapshots")), snapshots(request.get("later"))).fates();
             default -> throw new IllegalArgumentException("unknown request " + request);

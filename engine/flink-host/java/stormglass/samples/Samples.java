@@ -13,6 +13,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import org.apache.commons.lang3.StringUtils;
 import org.apache.flink.table.types.logical.RowType;
@@ -37,18 +38,31 @@ public final class Samples {
 
     private final int source;
     private final boolean areProbes;
+    private final Predicate<String> isUnique;
     private final Set<Class<?>> classes = new LinkedHashSet<>();
     private final Set<List<ByteBuffer>> found = new LinkedHashSet<>();
 
-    private Samples(int source, boolean areProbes) {
+    private Samples(int source, boolean areProbes, Predicate<String> isUnique) {
         this.source = source;
         this.areProbes = areProbes;
+        this.isUnique = isUnique;
+    }
+
+    /** Returns a test for one name of an id, by its index in the order of use; -1 is none. */
+    public static Predicate<String> idAt(int index) {
+        List<String> ids = new ArrayList<>();
+        return name -> {
+            if (name.endsWith("id") && !ids.contains(name)) {
+                ids.add(name);
+            }
+            return index >= 0 && ids.indexOf(name) == index;
+        };
     }
 
     /** `parts` are the objects of a source and of the operators behind it, the nearest first. */
-    public static List<List<ByteBuffer>> of(int source, List<Object> parts, boolean areProbes)
-            throws Exception {
-        Samples samples = new Samples(source, areProbes);
+    public static List<List<ByteBuffer>> of(int source, List<Object> parts, boolean areProbes,
+            Predicate<String> isUnique) throws Exception {
+        Samples samples = new Samples(source, areProbes, isUnique);
         String name = "record of source " + source;
         Field record = Field.named(name);
         Function<Values, Object> asUsed = values -> values.asUsed(name, Map.class, 0);
@@ -159,7 +173,7 @@ public final class Samples {
             for (String pattern : areProbes ? TIMES.subList(0, 2) : TIMES) {
                 List<ByteBuffer> records = new ArrayList<>();
                 for (int row = 0; row < size; row++) {
-                    Values values = new Values(source, row, pattern, variant);
+                    Values values = new Values(source, row, pattern, variant, isUnique);
                     records.add(ByteBuffer.wrap(form.apply(values)));
                 }
                 found.add(records);

@@ -36,8 +36,10 @@ import stormglass.sandbox.Reflection;
 /**
  * The values of one record. Fields with the same name agree in all sources, and times rise.
  * `pattern` is that of times in text, or null for numbers. `source` counts from 0, or is -1.
+ * `isUnique` tells the further ids that do not repeat, by their plain names.
  */
-public record Values(int source, int row, String pattern, Variant variant) {
+public record Values(
+        int source, int row, String pattern, Variant variant, Predicate<String> isUnique) {
     enum Variant {
         /** A text is one of the constants with which the job compares it. */
         CONSTANTS,
@@ -76,7 +78,7 @@ public record Values(int source, int row, String pattern, Variant variant) {
     }
 
     static Values ofRow(int row) {
-        return new Values(-1, row, OF_SQL, Variant.PLAIN);
+        return new Values(-1, row, OF_SQL, Variant.PLAIN, name -> false);
     }
 
     /** A tuple of literals. The columns of the key are unique. */
@@ -160,7 +162,7 @@ public record Values(int source, int row, String pattern, Variant variant) {
         int key = row % KEYS;
         boolean changes = source >= 0 && key >= KEYS - 2;
         int place = row + (changes && key % 2 == source % 2 ? LEAD : 0);
-        return 1 + (UNIQUE.test(plain(name)) ? place
+        return 1 + (UNIQUE.or(isUnique).test(plain(name)) ? place
                 : changes ? key + place / LIFE_OF_KEY * KEYS : key);
     }
 
