@@ -81,6 +81,11 @@ public class Jdbc {
                 plain(UPSERT + "excluded.n WHERE excluded.n > counts.n");
             case "stamped" -> plain(UPSERT + "excluded.n, at = now()");
             case "adds" -> plain(UPSERT + "counts.n + excluded.n");
+            case "drawn" ->
+                sink("INSERT INTO drawn (id, n) VALUES (?, ?) ON CONFLICT (n) DO NOTHING")
+                        .withExecutionOptions(
+                                JdbcExecutionOptions.builder().withMaxRetries(0).build())
+                        .buildAtLeastOnce(new JdbcConnectionOptionsBuilder().withUrl(URL).build());
             case "dialect" -> plain(UPSERT + "excluded.n RETURNING id");
             default -> xa("log");
         }).name("out");

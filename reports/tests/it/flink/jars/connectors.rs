@@ -18,6 +18,7 @@ fn right_jobs_hold_up_to_their_readers() {
     let Some(project) = project("right-connectors") else { return };
     for job in [
         &format!("{JDBC} -- newer"),
+        &format!("{JDBC} -- drawn"),
         &format!("{ICEBERG} -- FlinkSink"),
         "paimon.sql --class-path lakes",
         "files.sql --class-path lakes",
@@ -81,6 +82,25 @@ fn no_rows_of_a_dump_are_skipped() {
     let reference = "CREATE TABLE tags (id int, all_tags text[]);
         ALTER TABLE items ADD FOREIGN KEY (id) REFERENCES tags (id);";
     assert_says(&run(reference), 64, "text[]");
+    let block = |table| format!("DO $$ BEGIN ALTER TABLE {table} ADD UNIQUE (id); END $$;");
+    assert_says(&run(&block("items")), 64, "`DO`");
+    assert_says(&run(&block("empty")), 0, "holds");
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
+fn a_survey_finds_the_id_that_a_table_has_as_its_key() {
+    let Some(project) = project("ledger") else { return };
+    project.pack_classes("jdbc.jar", "connectors.Ledger", "own");
+    let survey = project.stormglass(&format!("survey {JDBC}{}", project.kafka_options()));
+    assert_says(&survey, 0, "ledger runs for real, and gets 200 rows");
+    let sample = project.folder.read("jdbc-samples/payments.records.jsonl");
+    assert!(sample.matches(r#""accountId":1,"#).count() > 1, "{sample}");
+    let campaign = format!("{CAMPAIGN} --seeds 50 --max-fail 1 jdbc.toml --allow-programs");
+    assert_names(&project.stormglass(&campaign), 1, &["Writer in restore", "use an upsert"]);
+    let replay = project.stormglass("replay $(find . -name '*.case.json') --allow-programs");
+    assert_says(&replay, 1, "same digest");
+    assert_says(&project.stormglass("upgrade jdbc.toml jdbc.toml"), 64, "two jars");
 }
 
 #[test]

@@ -68,13 +68,13 @@ impl Project {
 
     /// Builds the jobs with real connectors, and links the folders of their jars.
     pub(super) fn add_connector_jobs(&self) {
-        let flink = &self.flink;
+        let Project { flink, kafka, .. } = self;
         self.folder.shell(&format!(
             "cp '{HOST}'/tests/connectors/* . && ln -s '{flink}/../jdbc' '{flink}/../lakes' ."
         ));
         self.build(
             "javac",
-            &format!("-proc:none -d own -cp '{flink}/lib/*:jdbc/*:lakes/*' *.java"),
+            &format!("-proc:none -d own -cp '{flink}/lib/*:{kafka}/*:jdbc/*:lakes/*' *.java"),
         );
         self.pack_classes("jdbc.jar", "connectors.Jdbc", "own");
         self.pack_classes("iceberg.jar", "connectors.Iceberg", "own");
