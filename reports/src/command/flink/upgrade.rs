@@ -96,10 +96,6 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
     if files::jar::is_jar(&args.old) {
         return jars::upgrade(args, registry);
     }
-    if args.old.ends_with(".toml") {
-        let problem = Diagnostic::new(&args.old, "an upgrade takes no scenario");
-        return Err(problem.help("name the two jars or scripts, and give samples with --input"));
-    }
     if args.jar.backend.is_some() {
         let problem = Diagnostic::new("--backend", "scripts are upgraded with state on the heap");
         return Err(problem.help("remove it"));

@@ -100,7 +100,6 @@ fn a_survey_finds_the_id_that_a_table_has_as_its_key() {
     assert_names(&project.stormglass(&campaign), 1, &["Writer in restore", "use an upsert"]);
     let replay = project.stormglass("replay $(find . -name '*.case.json') --allow-programs");
     assert_says(&replay, 1, "same digest");
-    assert_says(&project.stormglass("upgrade jdbc.toml jdbc.toml"), 64, "two jars");
 }
 
 #[test]
