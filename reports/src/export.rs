@@ -1,8 +1,7 @@
-//! Exports a run: observations as JSON lines, metrics for Prometheus, a trace for Perfetto, a log
-//! for ShiViz, and an HTML page.
+//! Exports a run: observations as JSON lines, a trace for Perfetto, and an HTML page.
 //!
-//! JSON lines are streamed during the run. Perfetto and ShiViz exports buffer the observations of
-//! their time window in memory.
+//! JSON lines are streamed during the run. A Perfetto export buffers the observations of its time
+//! window in memory.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -10,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use stormglass_format::problem::Diagnostic;
-use stormglass_harness::export::{Export, Format, parse_export, shiviz};
+use stormglass_harness::export::{Export, Format, parse_export};
 use stormglass_harness::help::heading;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
@@ -28,7 +27,6 @@ use crate::text::words::Names;
 use crate::text::{facts, rows};
 
 pub mod perfetto;
-pub mod prometheus;
 
 /// Files that a run writes besides its summary.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -38,8 +36,8 @@ pub struct OutputArgs {
     /// The page is a single file that needs no network.
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub html: Option<PathBuf>,
-    /// Write the run for another program: FORMAT is jsonl, perfetto, prometheus or shiviz; the file
-    /// `-` is standard output; may be repeated
+    /// Write the run for another program: FORMAT is jsonl or perfetto; the file `-` is standard
+    /// output; may be repeated
     #[arg(long = "export", value_name = "FORMAT=FILE", value_parser = parse_export)]
     #[arg(help_heading = heading::OUTPUT, hide_short_help = true)]
     pub exports: Vec<Export>,
@@ -82,9 +80,8 @@ impl OutputArgs {
     pub fn run(&self, mut setup: Setup) -> Result<(RunOutcome, Outputs), Diagnostic> {
         self.check()?;
         setup.record.recovery_time = true;
-        let exports_any =
-            |formats: &[Format]| self.exports.iter().any(|export| formats.contains(&export.format));
-        let needs_buffer = exports_any(&[Format::Perfetto, Format::Shiviz]);
+        let is_exported = |format| self.exports.iter().any(|export| export.format == format);
+        let needs_buffer = is_exported(Format::Perfetto);
         setup.record.causes |= needs_buffer;
         setup.record.rows = setup.record.rows.max(RowRecording::First);
         if self.rows.is_some()
@@ -92,7 +89,7 @@ impl OutputArgs {
         {
             setup.record.rows = RowRecording::All;
         }
-        setup.record.brief_history = !exports_any(&[Format::Perfetto]);
+        setup.record.brief_history = !needs_buffer;
         setup.record.history |= !setup.record.brief_history;
         let untraced = self.html.as_ref().map(|_| setup.clone());
         if self.html.is_some() {
@@ -106,7 +103,7 @@ impl OutputArgs {
         let window = self.window();
         let clock = VirtualTimeDisplay::start();
         let mut buffered = Vec::new();
-        let needs_observations = needs_buffer || exports_any(&[Format::Jsonl]);
+        let needs_observations = needs_buffer || is_exported(Format::Jsonl);
         let mut outcome =
             Run::new(setup).finish_with_listener(needs_observations, |run, observations| {
                 clock.set(run.now());
@@ -130,23 +127,11 @@ impl OutputArgs {
         untraced.iter().for_each(|setup| lives::complete_trace(setup, &mut outcome));
         drop(clock);
         for (format, output) in &mut outputs {
-            match (format, outcome.causes.as_deref()) {
-                (Format::Prometheus, _) => output.write(prometheus::text(&outcome).as_bytes()),
-                (Format::Perfetto, _) => {
-                    let (outcome, names) = (&outcome, &names);
-                    let window = window.clone();
-                    let input =
-                        perfetto::TraceInput { outcome, names, observations: &buffered, window };
-                    output.write(&perfetto::trace(&input));
-                }
-                (Format::Shiviz, Some(past)) => {
-                    let events = buffered.iter().map(|(stamp, event)| {
-                        (*stamp, names.at(&outcome, stamp.time).observation(event))
-                    });
-                    let log = shiviz::log(past, &Vec::from_iter(events), |node| names.node(node));
-                    output.write(log.as_bytes());
-                }
-                (Format::Jsonl | Format::Shiviz, _) => {}
+            if *format == Format::Perfetto {
+                let (outcome, names, window) = (&outcome, &names, window.clone());
+                let input =
+                    perfetto::TraceInput { outcome, names, observations: &buffered, window };
+                output.write(&perfetto::trace(&input));
             }
         }
         Ok((outcome, Outputs(outputs)))

@@ -46,12 +46,7 @@ fn a_campaign_does_not_depend_on_its_threads() {
 #[test]
 fn a_run_is_exported_in_each_format() {
     let folder = &tempdir().unwrap();
-    run(
-        folder,
-        0,
-        "run --html page --export jsonl=j --export shiviz=s \
-         --export prometheus=m --export perfetto=p",
-    );
+    run(folder, 0, "run --html page --export jsonl=j --export perfetto=p");
     let read = |name| {
         String::from_utf8_lossy(&std::fs::read(folder.path().join(name)).unwrap()).to_string()
     };
@@ -60,11 +55,7 @@ fn a_run_is_exported_in_each_format() {
     );
     assert!(events.is_sorted_by_key(|event| event["at_ns"].as_u64()));
     let completed = events.iter().filter(|event| event["kind"] == "completes").count();
-    assert!(
-        read("m")
-            .contains(&format!(r#"operations_total{{protocol="replicas",seed="0"}} {completed}"#))
-    );
-    for name in ["s", "p", "page"] {
+    for name in ["p", "page"] {
         assert_eq!(read(name).matches("completes operation").count(), completed, "{name}");
     }
     run(folder, 74, "run --html no/page");

@@ -3,9 +3,7 @@
 use std::path::PathBuf;
 
 pub mod perfetto;
-pub mod prometheus;
 mod protocol;
-pub mod shiviz;
 
 /// One `--export` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,18 +17,9 @@ pub struct Export {
 pub enum Format {
     Jsonl,
     Perfetto,
-    /// Prometheus: the metrics of the run at its end.
-    Prometheus,
-    /// ShiViz: a log with vector clocks.
-    Shiviz,
 }
 
-const FORMATS: [(&str, Format); 4] = [
-    ("jsonl", Format::Jsonl),
-    ("perfetto", Format::Perfetto),
-    ("prometheus", Format::Prometheus),
-    ("shiviz", Format::Shiviz),
-];
+const FORMATS: [(&str, Format); 2] = [("jsonl", Format::Jsonl), ("perfetto", Format::Perfetto)];
 
 /// Parses `FORMAT=FILE`.
 pub fn parse_export(text: &str) -> Result<Export, String> {

@@ -1,6 +1,6 @@
 //! Tests that exported files follow their formats, and that exporting does not change the run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
@@ -112,7 +112,7 @@ fn what_is_written_changes_nothing_and_a_window_is_a_part_of_it() {
     let folder = Folder::new("windows");
     let quiet = run(&folder, &[]);
     let exporting =
-        run(&folder, &["--export", "jsonl=all.jsonl", "--export", "prometheus=run.prom"]);
+        run(&folder, &["--export", "jsonl=all.jsonl", "--export", "perfetto=run.trace"]);
     assert_eq!(quiet, exporting);
     run(&folder, &["--export", "jsonl=part.jsonl", "--from", "1s", "--until", "1500ms"]);
     let inside = |line: &&str| {
@@ -126,46 +126,6 @@ fn what_is_written_changes_nothing_and_a_window_is_a_part_of_it() {
     assert_eq!(part.lines().collect::<Vec<_>>(), expected);
     let acked = all.lines().find(|line| line.contains("\"checkpoint-acked\"")).unwrap();
     insta::assert_snapshot!(acked);
-}
-
-/// Each metric family is contiguous and has HELP and TYPE lines. Each sample has labels and a
-/// finite value.
-#[test]
-fn metrics_are_what_prometheus_reads() {
-    let folder = Folder::new("metrics");
-    run(&folder, &["--export", "prometheus=run.prom"]);
-    let text = folder.read("run.prom");
-    let (mut families, mut samples) = (BTreeSet::new(), BTreeSet::new());
-    let (mut family, mut kind) = ("", "");
-    for line in text.lines() {
-        if let Some(help) = line.strip_prefix("# HELP ") {
-            family = help.split(' ').next().unwrap();
-            assert!(families.insert(family), "{family} stands in two places");
-        } else if let Some(declaration) = line.strip_prefix("# TYPE ") {
-            let (name, metric_type) = declaration.split_once(' ').unwrap();
-            assert_eq!(name, family);
-            assert!(["counter", "gauge", "summary"].contains(&metric_type), "{line}");
-            kind = metric_type;
-            assert_eq!(metric_type == "counter", name.ends_with("_total"), "{line}");
-        } else {
-            let (sample, value) = line.rsplit_once(' ').unwrap();
-            assert!(samples.insert(sample), "twice: {sample}");
-            assert!(value.parse::<f64>().is_ok_and(f64::is_finite), "{line}");
-            let (name, labels) = sample.split_once('{').unwrap();
-            let base = if kind == "summary" { name.trim_end_matches("_count") } else { name };
-            assert_eq!(base, family, "{line}");
-            assert!(labels.starts_with("scenario=\"word-count\",seed=\"3\""), "{line}");
-            assert!(labels.ends_with("\"}"), "{line}");
-        }
-    }
-    assert!(families.len() > 25, "{families:?}");
-    let shown: Vec<&str> = text
-        .lines()
-        .filter(|line| {
-            ["checkpoint", "recover", "restarts_"].iter().any(|word| line.contains(word))
-        })
-        .collect();
-    insta::assert_snapshot!(shown.join("\n"));
 }
 
 #[test]

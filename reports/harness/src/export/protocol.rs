@@ -4,13 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 use stormglass_runner::trace::{EntryKind, JournalEntry};
-use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
-use stormglass_sim::watch::Stamp;
 
+use super::Format;
 use super::perfetto::{Arrows, Slice, Tracks};
-use super::prometheus::MetricsWriter;
-use super::{Format, shiviz};
 use crate::protocol::report::ProtocolReport;
 use crate::text::lines::LifeLine;
 
@@ -23,21 +20,7 @@ impl ProtocolReport<'_> {
                 String::from_iter(lines.map(|(entry, line)| self.json_line(entry, &line))).into()
             }
             Format::Perfetto => self.perfetto(),
-            Format::Prometheus => self.metrics().into(),
-            Format::Shiviz => self.shiviz().into(),
         }
-    }
-
-    fn shiviz(&self) -> String {
-        let journal = &self.outcome.journal;
-        let lines = journal.entries.iter().zip(self.lines()).filter(|(entry, _)| entry.event > 0);
-        let mut events = Vec::from_iter(lines.map(|(entry, line)| {
-            let node = NodeId::new(entry.process as u16, 0);
-            let stamp = Stamp { time: entry.at, node, incarnation: 0, event: entry.event };
-            (stamp, line.text.replace('\n', " "))
-        }));
-        events.sort_by_key(|(stamp, _)| stamp.event);
-        shiviz::log(&journal.causes, &events, |node| self.process(node.machine.0.into()).into())
     }
 
     fn json_line(&self, entry: &JournalEntry, line: &LifeLine) -> String {
@@ -81,19 +64,5 @@ impl ProtocolReport<'_> {
             }
         }
         tracks.into_bytes()
-    }
-
-    fn metrics(&self) -> String {
-        let (outcome, counts) = (self.outcome, self.outcome.counts.clone());
-        let seed = outcome.case.seed.to_string();
-        let mut writer = MetricsWriter::new(&[("protocol", self.name), ("seed", &seed)]);
-        writer.gauge("holds", "1 if the run holds.", &u8::from(outcome.holds()).to_string());
-        writer.counter("events_total", "Events of the simulator.", outcome.events);
-        writer.counter("operations_total", "Completed operations.", counts.operations);
-        let checks = Vec::from_iter(counts.checks);
-        writer.counters("checks_total", "Times that a check was made.", "check", &checks);
-        let help = "Times that a situation was reached.";
-        writer.counters("reached_total", help, "situation", &Vec::from_iter(counts.sometimes));
-        writer.text
     }
 }

@@ -121,7 +121,7 @@ struct Outputs {
     /// Write the run as a page for a browser
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     html: Option<PathBuf>,
-    /// FORMAT is jsonl, perfetto, prometheus or shiviz; the file `-` is standard output
+    /// FORMAT is jsonl or perfetto; the file `-` is standard output
     #[arg(long, value_name = "FORMAT=FILE", value_parser = parse_export)]
     #[arg(help_heading = heading::OUTPUT)]
     export: Vec<Export>,

@@ -1,9 +1,6 @@
-//! Tests that parse Perfetto traces and ShiViz logs as those tools do.
+//! Tests that parse Perfetto traces as Perfetto does.
 
 use std::collections::{BTreeMap, BTreeSet};
-
-use regex::Regex;
-use serde_json::Value;
 
 use crate::program::Folder;
 
@@ -225,51 +222,4 @@ fn a_trace_of_a_window_has_nothing_else() {
     assert!(times.len() > 50);
     // A batch that begins inside the window may end slightly after it.
     assert!(times.iter().all(|time| (1_000_000_000..1_210_000_000).contains(time)));
-}
-
-/// The log matches the regular expression that ShiViz suggests, and its vector clocks meet ShiViz's
-/// rules: a process's own entry counts up from 1 in steps of 1, and clocks name only existing
-/// processes.
-#[test]
-fn a_log_is_what_shiviz_reads() {
-    let folder = Folder::new("shiviz");
-    let export = ["--export", "shiviz=run.log", "--from", "1s", "--until", "1500ms"];
-    assert_eq!(folder.run(&[&SHORT[..], &export].concat()).err, "");
-    let log = folder.read("run.log");
-    // Unlike in ShiViz's expression, literal braces must be escaped here.
-    let parser = Regex::new(r"(?<event>.*)\n(?<host>\S*) (?<clock>\{.*\})").unwrap();
-    let mut own: BTreeMap<String, u64> = BTreeMap::new();
-    let mut clocks: Vec<(String, BTreeMap<String, u64>)> = Vec::new();
-    let mut matched = 0;
-    for found in parser.captures_iter(&log) {
-        matched += found[0].len() + 1;
-        let clock: Value = serde_json::from_str(&found["clock"]).unwrap();
-        let clock: BTreeMap<String, u64> = (clock.as_object().unwrap().iter())
-            .map(|(host, n)| (host.clone(), n.as_u64().unwrap()))
-            .collect();
-        let host = found["host"].to_string();
-        let count = own.entry(host.clone()).or_default();
-        *count += 1;
-        assert_eq!(clock[&host], *count, "clocks go up by one: {}", &found[0]);
-        assert!(!found["event"].is_empty());
-        clocks.push((host, clock));
-    }
-    assert_eq!(matched, log.len(), "the expression leaves nothing out");
-    assert!(clocks.len() > 100 && own.len() >= 5, "{own:?}");
-    // Clocks are transitive, and refer only to events in the log.
-    let at = |host: &str, n: u64| {
-        clocks
-            .iter()
-            .find(|(owner, clock)| owner == host && clock[host] == n)
-            .map(|(_, clock)| clock)
-    };
-    let mut crossed = 0;
-    for (host, clock) in clocks.iter().step_by(7) {
-        for (other, n) in clock.iter().filter(|(other, _)| *other != host) {
-            crossed += 1;
-            let known = at(other, *n).unwrap_or_else(|| panic!("{other} {n} is not in the log"));
-            assert!(known.iter().all(|(third, n)| clock.get(third) >= Some(n)), "{host} {other}");
-        }
-    }
-    assert!(crossed > 50);
 }
