@@ -61,15 +61,7 @@ download_for_tests() {
   export PYTHONPATH STORMGLASS_TEST_FLINKS STORMGLASS_TEST_KAFKA
 }
 
-# Runs the slow tests that the filterset $1 selects, on all cores. Fails if there is none.
+# Runs the slow tests of the profile $1 in .config/nextest.toml. Fails if there is none.
 slow_tests() {
-  cargo nextest run --workspace --all-features --run-ignored=only --no-fail-fast -E "$1"
-}
-
-# Prints the filterset of the slow tests that `.ci/run` can afford. Nextest cannot select by reason.
-tests_of_seconds() {
-  local names
-  names=$(git grep --untracked -h -A1 -F '"slow: a few seconds"]' -- '*.rs' |
-    sed -En 's/^ *fn ([a-z0-9_]+).*/\1/p' | paste -sd '|' -)
-  echo "test(/(^|::)($names)\$/)"
+  cargo nextest run --workspace --all-features --run-ignored=only --profile "$1"
 }

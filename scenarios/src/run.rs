@@ -702,7 +702,7 @@ mod tests {
 
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn the_run_without_faults_ends_when_the_recoveries_are_determined() {
+    fn medium_the_run_without_faults_ends_when_the_recoveries_are_determined() {
         let crash = "crash = { who = 'worker' }";
         let end = end_of_branch("name = 'word-count'", crash);
         assert!(end.is_some_and(|end| end < Instant::ZERO + Span::secs(75)), "{end:?}");

@@ -80,7 +80,7 @@ fn shards_merge_to_the_whole_campaign() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_failure_of_a_shard_is_in_junit_and_on_the_page() {
+fn medium_a_failure_of_a_shard_is_in_junit_and_on_the_page() {
     let folder = &tempdir().unwrap();
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     run(folder, 1, "campaign --bug no-sync --seeds 1 --no-shrink --shard 1/2 --out shard");

@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn only_the_choices_that_stay_in_a_job_are_covered() {
+    fn medium_only_the_choices_that_stay_in_a_job_are_covered() {
         for seed in 0..6 {
             let mut search = Search::default();
             let row = search.add_seed(seed);

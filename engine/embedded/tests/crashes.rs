@@ -204,7 +204,7 @@ fn a_disk_that_lies_leaves_an_older_commit_whole() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_failing_disk_makes_a_commit_unknown_and_the_store_new() {
+fn medium_a_failing_disk_makes_a_commit_unknown_and_the_store_new() {
     let mut unknown = 0;
     for seed in 0..4 {
         for kind in [DiskFailure::Writes, DiskFailure::Syncs, DiskFailure::Reads] {
@@ -262,7 +262,7 @@ fn a_rolled_back_store_is_not_committed_to() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn clones_have_the_future_of_a_world_that_was_never_cloned() {
+fn medium_clones_have_the_future_of_a_world_that_was_never_cloned() {
     let end = Instant(100_000_000);
     let mut alone = world(3);
     alone.run_until(end);

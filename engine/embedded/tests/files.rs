@@ -158,7 +158,7 @@ proptest! {
     /// Flipped bits cause a refusal, hit unused space, or expose an intact older commit.
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn rot_never_becomes_state(
+    fn medium_rot_never_becomes_state(
         flips in prop::collection::vec((any::<prop::sample::Index>(), 0u8..8), 1..9),
     ) {
         let redb = Redb::default();

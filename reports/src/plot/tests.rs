@@ -48,7 +48,7 @@ fn plot() -> Plot {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_same_plot_gives_the_same_bytes() {
+fn medium_the_same_plot_gives_the_same_bytes() {
     assert_eq!(svg(&plot()), svg(&plot()));
     assert_eq!(png(&plot()), png(&plot()));
 }

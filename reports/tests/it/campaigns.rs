@@ -131,7 +131,7 @@ fn a_torn_line_is_cut_off_and_its_seed_runs_again() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_folder_of_another_campaign_is_refused() {
+fn medium_a_folder_of_another_campaign_is_refused() {
     let folder = Folder::new("another_campaign");
     assert_verdict(&folder.run(&small_campaign(&["--seeds", "0..2", "--out", "it"])));
     let rows = folder.read("it/rows.jsonl");
@@ -173,7 +173,7 @@ fn a_folder_of_another_campaign_is_refused() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_campaign_stops_after_a_number_of_failures() {
+fn medium_a_campaign_stops_after_a_number_of_failures() {
     let folder = Folder::new("stopped");
     let arguments = small_campaign(&["--seeds", "0..1000000", BUG, "--max-fail", "2"]);
     let fast = folder.run(&[&arguments[..], &["--out", "fast"]].concat());
@@ -191,7 +191,7 @@ fn a_campaign_stops_after_a_number_of_failures() {
 /// Seeds skipped because of the time limit do not count as missing.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn shards_with_a_time_limit_merge_without_gaps() {
+fn medium_shards_with_a_time_limit_merge_without_gaps() {
     let folder = Folder::new("time_limit");
     for shard in ["1/2", "2/2"] {
         let out = &shard[..1];
@@ -247,7 +247,7 @@ fn a_full_disk_does_not_hide_the_verdict() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn junit_is_well_formed_and_counts() {
+fn medium_junit_is_well_formed_and_counts() {
     let folder = Folder::new("junit");
     let output = folder.run(&small_campaign(&["--seeds", "0..4", BUG, "--junit", "it.xml"]));
     assert_verdict(&output);

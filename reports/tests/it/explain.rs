@@ -16,7 +16,7 @@ const SHORT: [&str; 6] = ["explain", "it.json", "--forks", "2", "--points", "3"]
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn continuations_that_are_asked_for_are_shown_in_a_short_report() {
+fn medium_continuations_that_are_asked_for_are_shown_in_a_short_report() {
     let text = saved_case("asked_forks", true).run(&SHORT).out;
     assert!(text.contains("2 reseeded") || text.contains("other random choices"), "{text}");
 }

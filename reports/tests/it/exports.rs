@@ -67,7 +67,7 @@ fn schema_error(schema: &Value, root: &Value, value: &Value) -> Option<String> {
 /// Every line follows the schema of its kind, in all scenarios.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn json_lines_follow_their_schema() {
+fn medium_json_lines_follow_their_schema() {
     let folder = Folder::new("json_lines");
     let schema: Value =
         serde_json::from_str(&folder.run(&["schema", "--observations"]).out).unwrap();

@@ -206,7 +206,7 @@ fn no_process_outlives_a_killed_run() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_scenario_puts_a_program_between_rust_components() {
+fn medium_a_scenario_puts_a_program_between_rust_components() {
     let Some(folder) = job("rust", RELIABLE, PASS) else { return };
     folder.write(
         "job.toml",
@@ -267,7 +267,7 @@ streams: [{ from: in, to: out, grouping: { type: FIELDS, args: [value] } }]";
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn python_functions_stand_in_for_those_of_a_script() {
+fn medium_python_functions_stand_in_for_those_of_a_script() {
     let Some(folder) = job("functions", RELIABLE, PASS) else { return };
     folder.write(
         "job.sql",
@@ -363,7 +363,7 @@ fn the_cause_of_lost_rows_is_tried() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn tuples_that_fail_for_good_are_lost() {
+fn medium_tuples_that_fail_for_good_are_lost() {
     let bolt = "send('fail', id=id) if values[1] % 10 == 0 else (emit(*values), ack())";
     for (name, next, place) in [
         ("no-id", "n > 50 or emit(n % 3, n)", "work"),

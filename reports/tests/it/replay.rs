@@ -20,7 +20,7 @@ fn the_printed_command_reproduces_a_failure_byte_for_byte() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_campaign_prints_a_command_that_shows_its_first_failure() {
+fn medium_a_campaign_prints_a_command_that_shows_its_first_failure() {
     let folder = Folder::new("campaign_round_trip");
     let mut arguments = vec!["campaign", "flight-delays", "--seeds", "3..6", "--jobs", "2"];
     arguments.extend([&FLIGHTS[4..], &BUG].concat());

@@ -19,7 +19,7 @@ fn damaged(text: &str, number: usize) -> String {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_damaged_run_folder_is_read_or_refused() {
+fn medium_a_damaged_run_folder_is_read_or_refused() {
     let folder = Folder::new("damaged");
     let small = ["word-count", "--set", "input.words.count=60", "--set", "fault=[]"];
     let campaign = |more: &[&str]| {

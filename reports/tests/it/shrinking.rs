@@ -28,7 +28,7 @@ fn labelled<'a>(page: &'a str, label: &str) -> &'a str {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_failure_is_shrunk_replayed_and_pinned() {
+fn medium_a_failure_is_shrunk_replayed_and_pinned() {
     let folder = Folder::new("shrink_replay_pin");
     assert_eq!(folder.run(&flights_with_bug(&CASE)).code, Some(1));
 
@@ -73,7 +73,7 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn shrinking_stops_at_the_run_limit() {
+fn medium_shrinking_stops_at_the_run_limit() {
     let folder = Folder::new("shrink_a_little");
     folder.run(&flights_with_bug(&CASE));
     let shrunk = folder.run(&["shrink", "it.case.json", "--runs", "2", "--case", "small.json"]);

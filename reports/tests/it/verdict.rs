@@ -30,7 +30,7 @@ fn flat(text: &str) -> String {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_wait_for_a_commit_is_not_called_catch_up() {
+fn medium_the_wait_for_a_commit_is_not_called_catch_up() {
     let folder = Folder::new("commit_wait");
     let job = include_str!("../../../tests/cases/recovery-waits-for-checkpoint.toml");
     folder.write("job.toml", job);
@@ -108,7 +108,7 @@ fn without_checkpoints_only_active_replication_gets_more_threads_than_its_tasks(
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_pause_of_a_rescale_counts_in_the_latency() {
+fn medium_the_pause_of_a_rescale_counts_in_the_latency() {
     let folder = Folder::new("slow_rescale");
     folder.write("job.toml", include_str!("../../../tests/cases/slow-rescale.toml"));
     let output = folder.run(&["run", "job.toml", "--rescale", "score=8"]);

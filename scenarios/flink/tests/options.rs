@@ -69,7 +69,7 @@ fn preconditions(option: &FlinkOption) -> Vec<(&'static str, &'static str)> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn each_option_acts_alike_from_set_and_from_the_file() {
+fn medium_each_option_acts_alike_from_set_and_from_the_file() {
     for option in table::OPTIONS {
         let ([value, other], needed) = (samples(option), preconditions(option));
         let with = |key, value| [&needed[..], &[(key, value)]].concat();

@@ -11,7 +11,7 @@ use super::*;
 /// `load` relies on this.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_shipped_scenario_is_valid() {
+fn medium_every_shipped_scenario_is_valid() {
     for entry in ENTRIES.iter().chain(BUGS).chain(FIGURES) {
         let scenario = Scenario::parse(entry.text, entry.name).and_then(jobs::validate);
         assert_eq!(

@@ -184,7 +184,7 @@ fn run_case(system: &System, case: &Value) -> Outcome {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn recorded_traces_are_reproduced() {
+fn medium_recorded_traces_are_reproduced() {
     let root = root();
     let (mut total, mut by_system) = (Counts::default(), BTreeMap::<&str, Counts>::new());
     let mut skipped = BTreeMap::<(&str, &str), u32>::new();

@@ -36,7 +36,7 @@ fn assert_repeats(first: &Setup, second: &Setup) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_run_repeats_in_one_process() {
+fn medium_a_run_repeats_in_one_process() {
     for name in NAMES {
         let short = scenario(name, short(name));
         assert_repeats(&setup(&short, 11), &setup(&short, 11));
@@ -45,7 +45,7 @@ fn a_run_repeats_in_one_process() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn recording_does_not_change_a_run() {
+fn medium_recording_does_not_change_a_run() {
     for name in NAMES {
         let quiet = setup(&scenario(name, short(name)), 4);
         let recorded = quiet
@@ -94,7 +94,7 @@ fn as_the_other_process() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_run_repeats_in_two_processes() {
+fn medium_a_run_repeats_in_two_processes() {
     let this = std::env::current_exe().unwrap();
     let output = Command::new(this)
         .args(["--exact", "determinism::as_the_other_process", "--nocapture"])
@@ -158,7 +158,7 @@ fn a_scenario_built_in_rust_runs_as_its_text_does() {
 /// Tests the divergence report itself.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_divergence_of_two_runs_is_reported() {
+fn medium_the_divergence_of_two_runs_is_reported() {
     let scenario = scenario("word-count", short("word-count"));
     let same = Run::new(setup(&scenario, 1));
     assert_eq!(describe_divergence(&same, &same.clone()), "the two never part");

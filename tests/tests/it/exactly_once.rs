@@ -35,7 +35,7 @@ fn assert_restarts_disjoint(outcome: &RunOutcome) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn short_runs_hold() {
+fn medium_short_runs_hold() {
     for name in NAMES {
         let scenario = scenario(name, short(name));
         for seed in 0..8 {
@@ -46,7 +46,7 @@ fn short_runs_hold() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn whole_runs_hold() {
+fn medium_whole_runs_hold() {
     for name in NAMES {
         let scenario = scenario(name, &[]);
         let mut effective: Vec<usize> = (100..103)

@@ -155,7 +155,7 @@ fn a_source_has_no_input_while_its_partition_cannot_elect_a_leader() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_rehearsal_goes_on_after_a_trigger_at_the_time_of_a_sample() {
+fn medium_a_rehearsal_goes_on_after_a_trigger_at_the_time_of_a_sample() {
     run_saved("trigger-at-a-sample", 9_823_381, None);
 }
 
@@ -223,7 +223,7 @@ fn replaced_task_is_audited_after_its_checkpoint_is_discarded() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn aggregating_sinks_get_only_integers() {
+fn medium_aggregating_sinks_get_only_integers() {
     for topology in ["card-fraud", "checked-words", "machine-load", "word-count"] {
         let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {
             "job" => name == "shipped",
@@ -240,7 +240,7 @@ fn aggregating_sinks_get_only_integers() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_calm_job_may_fail_if_a_rebalance_repeats_a_key() {
+fn medium_a_calm_job_may_fail_if_a_rebalance_repeats_a_key() {
     for group in ["eager", "cooperative"] {
         let is_allowed = |(dimension, name): Feature| match dimension {
             "job" => name == "script",

@@ -202,6 +202,17 @@ fn f() { m::b::f() }",
         ],
     },
     Rule {
+        name: "tiers",
+        why: "the profiles in .config/nextest.toml select the tests of a few seconds by name",
+        check: medium_tests,
+        counterexamples: &[
+            &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow: a few seconds\"]\nfn a() {}"))],
+            &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow: minutes\"]\nfn medium_a() {}"))],
+            &[("sim/src/a.rs", "#[test]\nfn medium_a() {}")],
+            &[("sim/src/a.rs", "mod medium_jobs;")],
+        ],
+    },
+    Rule {
         name: "anywhere",
         why: "the tree works wherever it is checked out",
         check: no_local_paths,
@@ -236,7 +247,7 @@ const LONG: &str = "0123456789 0123456789 0123456789 0123456789 0123456789 \
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_tree_is_tidy() {
+fn medium_the_tree_is_tidy() {
     let tree = tree();
     let mut complaints = String::new();
     for rule in RULES {
@@ -605,6 +616,30 @@ fn ignored_tests(tree: &[Source]) -> Vec<String> {
             if line.contains(ignore) && !(runs_slow && line.contains(slow)) {
                 complaints.push(format!("{}:{number}: this test never runs", source.path));
             }
+        }
+    }
+    complaints
+}
+
+/// Checks that exactly the slow tests of a few seconds have a name that starts with `medium_`.
+fn medium_tests(tree: &[Source]) -> Vec<String> {
+    let attribute = concat!("#[ig", "nore = \"slow: a few seconds\"]");
+    let mut complaints = Vec::new();
+    for source in tree.iter().filter(|source| source.is_rust()) {
+        let mut has_attribute = false;
+        for (number, line) in source.lines() {
+            let line = line.trim().trim_start_matches("pub(crate) ");
+            if line.starts_with("#[") {
+                has_attribute |= line == attribute;
+                continue;
+            }
+            let has_prefix = line.starts_with("fn medium_") || line.starts_with("mod medium_");
+            if has_prefix != has_attribute {
+                let rule =
+                    format!("a name starts with `medium_` if and only if it has {attribute}");
+                complaints.push(format!("{}:{number}: {rule}", source.path));
+            }
+            has_attribute = false;
         }
     }
     complaints

@@ -301,7 +301,7 @@ fn sessions_with_retractions_are_compared() {
 /// `LATE_ROWS=100` tries more inputs.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn late_rows_explain_their_differences() {
+fn medium_late_rows_explain_their_differences() {
     for seed in range_from_env("LATE_ROWS", 0..2) {
         for (number, select) in (seed as usize..).zip(TIMED_QUERIES) {
             let (sql, settings) =

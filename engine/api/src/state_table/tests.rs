@@ -271,7 +271,7 @@ proptest! {
     /// A restore replaces the rows of a group, and leaves the other groups unchanged.
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn a_restored_group_replaces_its_rows(old in prop::collection::vec(keys(), 0..90),
+    fn medium_a_restored_group_replaces_its_rows(old in prop::collection::vec(keys(), 0..90),
         new in prop::collection::vec(keys(), 0..90)) {
         let filled = |keys: &[Vec<Value>], value: i64| {
             let mut state = state();

@@ -55,7 +55,7 @@ fn endless_events_end_the_run() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn hidden_randomness_is_reported_with_its_likely_cause() {
+fn medium_hidden_randomness_is_reported_with_its_likely_cause() {
     let order = nodes(
         |_| {},
         |host| HashSet::<u64>::from_iter(0..30).into_iter().for_each(|n| host.send(host.me(), n)),

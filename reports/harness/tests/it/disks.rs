@@ -46,7 +46,7 @@ fn writer(system: &mut System<u64>) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn synced_records_survive_and_a_report_after_a_sync_waits_for_it() {
+fn medium_synced_records_survive_and_a_report_after_a_sync_waits_for_it() {
     Harness::new("log", writer).assert_holds(0..1_000);
 }
 

@@ -25,7 +25,7 @@ fn all_faults(system: &mut System<u64>) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
+fn medium_every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
     let (mut at_first_start, mut at_leader) = (0, 0);
     // The nodes have no stream to reset.
     let mut kinds = BTreeSet::from([FaultKind::Reset]);
@@ -61,7 +61,7 @@ fn every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_journal_does_not_change_the_run() {
+fn medium_a_journal_does_not_change_the_run() {
     let harness = nodes(all_faults, gossip);
     harness.for_each_run(0..30, &mut |run| {
         assert_eq!(run.digest, harness.run(run.case.seed).digest);

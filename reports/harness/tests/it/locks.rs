@@ -192,7 +192,7 @@ fn harness() -> Harness {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_right_service_holds() {
+fn medium_the_right_service_holds() {
     harness().assert_holds(0..500);
 }
 

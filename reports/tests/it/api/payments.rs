@@ -233,7 +233,7 @@ fn assert_template_finds(variant: &str, seeds: u64) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_faults_of_a_new_project_find_three_losing_sinks() {
+fn medium_the_faults_of_a_new_project_find_three_losing_sinks() {
     for variant in ["no-recommit", "abort-others", "commit-last"] {
         assert_template_finds(variant, 20);
     }

@@ -207,7 +207,7 @@ fn the_page_of_ten_minutes_on_twenty_machines_is_small() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_page_of_the_flights_can_be_sent_by_mail() {
+fn medium_the_page_of_the_flights_can_be_sent_by_mail() {
     let page = page(&Folder::new("html_flights"), &["run", "flight-delays"]);
     assert!(
         page.len() <= 1_500_000 && page.matches(" data-life=").count() >= 200,

@@ -40,7 +40,7 @@ fn check_fields(object: &Value, prefix: &str, seen: &mut BTreeSet<String>) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn results_have_the_documented_fields() {
+fn medium_results_have_the_documented_fields() {
     let (folder, mut seen) = (Folder::new("json-fields"), BTreeSet::new());
     for command in
         ["run example.sql", "check example-ttl.sql", "upgrade sales.sql sales-reordered.sql"]

@@ -73,7 +73,7 @@ fn each_type_of_sort_key_has_ties() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
+fn medium_a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
     let folder = Folder::new("check-window-tie");
     let script = "CREATE TABLE t (k INT, v INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
         SELECT k FROM (SELECT *,
@@ -89,7 +89,7 @@ fn a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn neither_processing_time_nor_rounding_is_blamed_on_a_sink() {
+fn medium_neither_processing_time_nor_rounding_is_blamed_on_a_sink() {
     let folder = Folder::new("check-causes");
     let tables = "CREATE TABLE t (k INT NOT NULL, v DOUBLE, pt AS PROCTIME());
         CREATE TABLE o (k BIGINT PRIMARY KEY NOT ENFORCED, v DOUBLE);";
@@ -112,7 +112,7 @@ fn values_are_inserted_once() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn functions_are_run() {
+fn medium_functions_are_run() {
     let folder = Folder::new("check-functions");
     folder.write("job.sql", include_str!("cases/function.sql"));
     for (body, code, part) in
@@ -125,7 +125,7 @@ fn functions_are_run() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_replay_in_another_order_leaves_a_row_of_a_join() {
+fn medium_a_replay_in_another_order_leaves_a_row_of_a_join() {
     let folder = Folder::new("check-replays");
     let jdbc = "side INT) WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/x',
         'table-name' = 'places');";

@@ -144,7 +144,7 @@ fn a_cluster_that_is_slow_gone_or_wrong_is_an_error() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_script_overrides_the_configuration_of_its_cluster() {
+fn medium_a_script_overrides_the_configuration_of_its_cluster() {
     let folder = Folder::new("flink-config");
     folder.write(
         "flink-conf.yaml",

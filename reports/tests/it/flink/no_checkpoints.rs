@@ -17,7 +17,7 @@ fn job(test: &str, script: &str) -> Folder {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn checkpoints_are_assumed_until_a_configuration_decides() {
+fn medium_checkpoints_are_assumed_until_a_configuration_decides() {
     let folder = job("assumed", FILE_SINK);
     folder.write("off.yaml", "parallelism.default: 1");
     folder.write("on.yaml", "execution.checkpointing.interval: 5s");

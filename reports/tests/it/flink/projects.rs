@@ -298,7 +298,7 @@ fn compiled_models_run_unless_they_are_stale() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_project_file_replaces_the_flags() {
+fn medium_a_project_file_replaces_the_flags() {
     let keys = "scripts = ['job.sql']\ninit = ['tables.sql']\nvars.SINK = 'counts'
         samples.clicks = 'in.jsonl'\nexpected.counts = 'out.jsonl'\nallow = ['ttl']";
     let files = [

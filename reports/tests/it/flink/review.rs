@@ -43,7 +43,7 @@ fn commit(folder: &Folder) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn harmless_edits_pass() {
+fn medium_harmless_edits_pass() {
     let folder = &Folder::new("review-harmless");
     edit(folder, [JOB, " FROM", " -- all\n from"], "", 0, "no change:");
     edit(folder, [JOB, "t WHERE b", "t AS x WHERE x.b"], "", 0, "same results:");
@@ -131,7 +131,7 @@ fn files_show_values_of_a_sample_only_if_asked() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_revision_has_its_own_files() {
+fn medium_a_revision_has_its_own_files() {
     let folder = &Folder::new("review-git");
     let sums = sums();
     let (tables, insert) = sums.split_at(sums.find("INSERT").unwrap());

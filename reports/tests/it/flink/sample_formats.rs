@@ -100,7 +100,7 @@ fn a_change_event_in_avro_loses_the_names_of_its_unions() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn each_command_takes_the_partitions_of_a_dump() {
+fn medium_each_command_takes_the_partitions_of_a_dump() {
     let folder = samples("commands");
     rows(select(&folder, "id", &kafka("id INT", "json"), "json.kcat"));
     for command in ["check", "upgrade job.sql", "review job.sql", "campaign --seeds 0..2"] {

@@ -133,7 +133,7 @@ fn codes_of_changes_are_generated_and_judged() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn check_expects_the_retractions_that_codes_stand_for() {
+fn medium_check_expects_the_retractions_that_codes_stand_for() {
     let folder = job(
         "checked-codes",
         "CREATE TABLE log (op STRING, n INT) WITH ('topic' = 'log') LIKE clicks;

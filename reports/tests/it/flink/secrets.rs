@@ -88,7 +88,7 @@ fn project(name: &str) -> Folder {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_run_shows_no_secret_and_repeats_without_them() {
+fn medium_a_run_shows_no_secret_and_repeats_without_them() {
     let folder = project("secrets-run");
     let run = format!("run ../old {VARIABLES} -v");
     let files = "--case a.json --html a.html --export jsonl=a.jsonl --rows rows.jsonl";
@@ -161,7 +161,7 @@ fn an_error_quotes_no_secret() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn only_a_program_receives_its_secrets() {
+fn medium_only_a_program_receives_its_secrets() {
     if !has_python("json") {
         return;
     }

@@ -23,7 +23,7 @@ fn assert_short(output: &ProgramOutput, code: i32, parts: &[&str]) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn five_sources_and_four_sinks_fit_into_fifteen_lines() {
+fn medium_five_sources_and_four_sinks_fit_into_fifteen_lines() {
     let folder = marketplace("short-holds");
     let parts = ["holds", "ON CONFLICT", "id-prefix; ", "rows of warehouse_stock", "--seed 0"];
     let short = folder.run(&["run", "job.sql"]);

@@ -25,7 +25,7 @@ fn a_setting_without_effect_must_be_allowed_by_name() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_function_without_code_is_named_and_cannot_judge_given_rows() {
+fn medium_a_function_without_code_is_named_and_cannot_judge_given_rows() {
     let query = "CREATE FUNCTION shout AS 'a.Shout'; SELECT shout(page) FROM clicks;";
     let folder = job("no-code", query);
     for command in ["run job.sql", "check job.sql", "upgrade job.sql job.sql"] {

@@ -30,7 +30,7 @@ fn written(folder: &Folder, name: &str) -> Vec<Vec<u8>> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_sweep_killed_in_the_middle_ends_the_same() {
+fn medium_a_sweep_killed_in_the_middle_ends_the_same() {
     let folder = Folder::new("sweep-killed");
     let whole = folder.run(&small_sweep(&["--out", "whole"]));
     assert_eq!(whole.code, Some(0), "{}", whole.err);
@@ -54,7 +54,7 @@ fn a_sweep_killed_in_the_middle_ends_the_same() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn shards_are_one_whole() {
+fn medium_shards_are_one_whole() {
     let folder = Folder::new("sweep-shards");
     let whole = folder.run(&small_sweep(&["--out", "whole", "--json"]));
     assert!(whole.out.contains("\n  \"title\": \""), "{}", whole.out);
@@ -69,7 +69,7 @@ fn shards_are_one_whole() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn what_makes_no_sense_is_refused() {
+fn medium_what_makes_no_sense_is_refused() {
     let folder = Folder::new("sweep-refused");
     folder.run(&small_sweep(&["--out", "there"]));
     for (arguments, expected) in [

@@ -139,7 +139,7 @@ fn a_loss_is_allowed_by_name_place_and_limit_or_by_expected_rows() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn run_and_check_agree_on_each_rule() {
+fn medium_run_and_check_agree_on_each_rule() {
     let large = [1, 2, 3].map(|second| row(1, 900_000_000, second));
     let late = [row(1, 1, 5), row(1, 1, 6), row(1, 1, 1)];
     let null = [row(1, 1, 1), row(2, Value::Null, 2)];
@@ -159,7 +159,7 @@ fn run_and_check_agree_on_each_rule() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_tuples_of_a_child_spout_are_followed() {
+fn medium_the_tuples_of_a_child_spout_are_followed() {
     let bolt = "values[0] and emit(*values); ack()";
     let Some(folder) = programs::job("account", programs::RELIABLE, bolt) else { return };
     let calm = folder.shell("stormglass run job.yaml -s 1 -v --set fault=[] --set chaos=[]");

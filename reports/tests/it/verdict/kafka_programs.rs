@@ -71,7 +71,7 @@ fn assert_loops_on_a_backlog(output: &ProgramOutput) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_kill_between_two_commits_is_found_and_explained() {
+fn medium_a_kill_between_two_commits_is_found_and_explained() {
     let Some(project) = Project::new("kafka-kill", 12) else { return };
     let fault = "--fault 'crash any at 0s on end-transaction nth 3 for 1s'";
     let run =

@@ -39,7 +39,7 @@ fn each_invariant_has_a_planted_bug_or_a_mistake() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn each_mistake_breaks_its_invariant() {
+fn medium_each_mistake_breaks_its_invariant() {
     for (invariant, mistake) in MISTAKES {
         mistake(invariant);
     }

@@ -41,7 +41,7 @@ fn a_loop_of_rebalances_needs_a_longer_poll_interval() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn replays_that_cause_replays_need_a_longer_timeout() {
+fn medium_replays_that_cause_replays_need_a_longer_timeout() {
     let folder = Folder::new("replays-feed-a-join");
     let case = include_str!("../../../../tests/cases/progress/replays-feed-a-join.case.json");
     folder.write("job.case.json", case);
@@ -84,7 +84,7 @@ fn aligned_watermarks_that_wait_for_a_silent_partition_are_named() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn work_on_a_saturated_disk_may_outlast_the_lull() {
+fn medium_work_on_a_saturated_disk_may_outlast_the_lull() {
     let report = run("saturated-disk-with-active-replication", "--seed 23874");
     assert!(report.starts_with("holds"), "{report}");
 }
@@ -149,7 +149,7 @@ fn a_submitted_job_can_be_overloaded() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_stuck_job_is_examined_before_its_input_ends() {
+fn medium_a_stuck_job_is_examined_before_its_input_ends() {
     let report = run("days-of-input", "");
     assert!(report.contains("too few processes") && report.contains("after 1 h"), "{report}");
 }

@@ -19,7 +19,7 @@ fn storm(project: &Project, command: &str, topology: &str) -> ProgramOutput {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_lost_tuple_without_an_anchor_names_its_bolt() {
+fn medium_a_lost_tuple_without_an_anchor_names_its_bolt() {
     let Some(project) = project("storm-anchor") else { return };
     let options = "--tuples 40 --quiet-time 8s --fault 'crash instance-1 at 1s for 15s'";
     let run = storm(&project, &format!("run {options} --case a.json"), "Words unanchored");

@@ -71,7 +71,7 @@ fn mistakes_name_line_and_column() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn costs_of_a_cluster_are_found_by_its_failures() {
+fn medium_costs_of_a_cluster_are_found_by_its_failures() {
     let scenario = scenario();
     let calibration = Calibration {
         scenario: &scenario,

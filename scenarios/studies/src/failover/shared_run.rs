@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn a_branch_recovers_as_a_whole_run_does() {
+    fn medium_a_branch_recovers_as_a_whole_run_does() {
         let registry = Registry::default();
         for (loss, setting) in [
             (WorkerLoss::Machine, "checkpoint.interval=15s"),

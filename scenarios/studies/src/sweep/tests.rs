@@ -39,7 +39,7 @@ fn runs_are_numbered_cell_by_cell() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn threads_and_parts_change_nothing() {
+fn medium_threads_and_parts_change_nothing() {
     let sweep = sweep();
     let all = rows(&sweep, 1, &|_| true);
     assert_eq!(all.len(), 12);

@@ -46,7 +46,7 @@ proptest! {
         ..ProptestConfig::default() })]
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn the_queue_agrees_with_a_sorted_map(
+    fn medium_the_queue_agrees_with_a_sorted_map(
         preloaded in prop_oneof![Just(0), Just(SPARSE), Just(MAX_OPEN), 0..2 * MAX_OPEN],
         acts in prop::collection::vec(act(), 1..400),
     ) {

@@ -109,7 +109,7 @@ const HARM: &[Planted] = &[
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn bugs_that_are_caught_where_they_begin_do_harm_in_the_end() {
+fn medium_bugs_that_are_caught_where_they_begin_do_harm_in_the_end() {
     assert_caught(HARM, CheckScope::Harm, 3000);
 }
 

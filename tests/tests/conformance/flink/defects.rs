@@ -361,7 +361,7 @@ pub(super) fn rule_for(case: &Json, result: &JobResult) -> Option<&'static str> 
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn no_rule_excuses_a_wrong_record() {
+fn medium_no_rule_excuses_a_wrong_record() {
     let folder = crate::root().join("flink-jobs");
     let files = if folder.is_dir() { crate::entries(&folder) } else { Vec::new() };
     for case in files.iter().flat_map(|path| crate::cases(path)) {

@@ -11,7 +11,7 @@ const SEEDS: u64 = 30;
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn metadata_stays_consistent_across_leader_changes() {
+fn medium_metadata_stays_consistent_across_leader_changes() {
     let storm = scenario("coordinator-storm", &[]);
     let (mut changes, mut effective) = (Vec::new(), BTreeMap::<String, u64>::new());
     for seed in 0..SEEDS {

@@ -87,7 +87,7 @@ fn a_poison_record_is_a_dead_letter_or_the_end() {
 /// Without deduplication the log has them twice and the counts are wrong.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn what_is_published_again_is_appended_once() {
+fn medium_what_is_published_again_is_appended_once() {
     let repeats = with_crash(&["input.repeats=0.5%..2%"]);
     for seed in SEEDS {
         let outcome = run(&repeats, seed, None);

@@ -99,7 +99,7 @@ fn the_load_of_one_job_delays_the_other() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_deadlock_of_two_jobs_is_named_and_ends_with_a_restart() {
+fn medium_a_deadlock_of_two_jobs_is_named_and_ends_with_a_restart() {
     let job = [
         "topology.upserts=['publish']",
         "services.receiver={ kind = 'postgres', write-time = '20ms' }",

@@ -18,7 +18,7 @@ fn scenario_numbers(default: Range<u64>) -> Range<u64> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn jobs_that_keep_up_hold() {
+fn medium_jobs_that_keep_up_hold() {
     let check = |number| {
         let outcome = setup(&scenario(number, (5, 90), ""), number).run();
         (outcome.verdict.name() != "holds").then(|| format!("{number}: {:?}", outcome.findings))

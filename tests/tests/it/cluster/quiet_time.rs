@@ -116,7 +116,7 @@ fn a_wait_of_two_seconds_is_skipped_to_its_end() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn records_that_are_seconds_apart_take_one_checkpoint_each_far_from_faults() {
+fn medium_records_that_are_seconds_apart_take_one_checkpoint_each_far_from_faults() {
     let words = |count: &str| {
         let words = WORDS.replace("17/h", "733/h").replace("= 8", count);
         format!("{words}checkpoint.interval = '2s'\n{}", CRASH.replace("1000s", "2000s"))
@@ -177,7 +177,7 @@ fn a_long_sample_skips_despite_losses_and_says_so() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_worker_that_has_left_keeps_no_new_leader_from_being_quiet() {
+fn medium_a_worker_that_has_left_keeps_no_new_leader_from_being_quiet() {
     let text = "name = 'job'
         topology.name = 'word-count'
         cluster = { workers = 2, coordinators = 1 }

@@ -25,7 +25,7 @@ vertices.rare = { inputs.sum = 'global', intake = 0.001, cpu = '100ms', sink = '
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn results_do_not_depend_on_the_scale() {
+fn medium_results_do_not_depend_on_the_scale() {
     for job in [WITH_CODE, VERTICES] {
         let [real, scaled] = ["scale=1", "scale=20"].map(|scale| {
             let scenario = Arc::new(

@@ -51,7 +51,7 @@ fn sinks_publish_to_a_named_kafka_that_crashes() {
 /// Each broker is down in turn, so the leader of the sink's topic is among them.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn outputs_and_changelogs_outlive_each_of_three_brokers() {
+fn medium_outputs_and_changelogs_outlive_each_of_three_brokers() {
     let crash =
         |n: u32| format!("{{ at = '{}s', crash = {{ who = 'out-{n}', down = '5s' }} }}", 9 * n - 2);
     let faults = format!("fault=[{}]", [1, 2, 3].map(crash).join(", "));
@@ -103,7 +103,7 @@ fn run_on_three_brokers(settings: &[&str]) -> RunOutcome {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn each_kind_of_sink_follows_brokers_that_roll() {
+fn medium_each_kind_of_sink_follows_brokers_that_roll() {
     let fault = "fault=[{ at='20%', rolling-restart={ who='out', down='4s', every='6s' } }]";
     for [setting, guarantee] in [
         ["topology.sinks.publish=transactional", "guarantee=exactly-once"],

@@ -8,7 +8,7 @@ use stormglass_verdict::finding::Invariant;
 /// The database and the copy crash, and each change is applied once.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_copy_of_the_tables_is_kept_up_to_date() {
+fn medium_a_copy_of_the_tables_is_kept_up_to_date() {
     let outcome = setup(&scenario("database", &["input.generator.limit=4000"]), 1).run();
     assert_holds(&outcome);
     assert!(outcome.effective_faults() >= 3);

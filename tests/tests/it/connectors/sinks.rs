@@ -59,7 +59,7 @@ fn idempotent_sinks_are_exact_in_the_end() {
 /// Nothing is lost, and the duplicates that at-least-once allows do occur.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn plain_sinks_repeat_themselves() {
+fn medium_plain_sinks_repeat_themselves() {
     let settings = ["topology.sinks.publish=plain", "guarantee=at-least-once"];
     let storm = scenario("storm", &settings);
     let outcomes: Vec<RunOutcome> = (0..10).map(|seed| setup(&storm, seed).run()).collect();

@@ -183,7 +183,7 @@ fn input_is_read_from_files() {
 /// reached stay open.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn windows_stay_open_where_more_could_come() {
+fn medium_windows_stay_open_where_more_could_come() {
     let published = |settings: &[&str]| {
         let outcome = setup(&scenario("page-views", settings), 1).run();
         assert_holds(&outcome);

@@ -34,7 +34,7 @@ fn writes_that_are_repeated_after_a_restart_leave_the_same_rows() {
 /// The network duplicates requests, and the duplicate arrives after the worker's timeout.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_copy_that_comes_late_adds_nothing_to_a_counter() {
+fn medium_a_copy_that_comes_late_adds_nothing_to_a_counter() {
     let settings = [
         "input.words.count=2000",
         "fault=[{ at = '20%', duplicate-packets = { who = 'worker-1', ways = 'out', \

@@ -201,7 +201,7 @@ fn ignored_settings_of_the_writer_get_a_warning() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_topic_is_read_from_partitions_whose_leaders_change() {
+fn medium_a_topic_is_read_from_partitions_whose_leaders_change() {
     let brokers = "'services.out.kind=kafka', 'services.out.nodes=3', \
         'topology.services.publish=out', \
         \"fault=[{ at='40%', crash={ who='out-2', down='1s' } }]\"";

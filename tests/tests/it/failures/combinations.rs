@@ -38,7 +38,7 @@ fn case(file: &str, settings: &[&str]) -> Setup {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_case_holds() {
+fn medium_every_case_holds() {
     let files = std::fs::read_dir(CASES).unwrap().map(|file| file.unwrap().file_name());
     let files: Vec<String> = files.filter_map(|name| name.into_string().ok()).collect();
     let cases = files.iter().filter(|name| name.ends_with(".toml"));

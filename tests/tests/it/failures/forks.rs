@@ -29,7 +29,7 @@ fn advanced_to(setup: &Setup, instant: Instant) -> Run {
 /// ended it at that moment, which changed the digest.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn pausing_does_not_change_the_end() {
+fn medium_pausing_does_not_change_the_end() {
     let setup = reference();
     let expected = setup.clone().run();
     let end = expected.ended.since(Instant::ZERO).as_nanos();

@@ -13,7 +13,7 @@ use stormglass_verdict::layout::ClusterLayout;
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_brief_trace_has_the_gauges_and_the_first_rows_of_a_whole_one() {
+fn medium_a_brief_trace_has_the_gauges_and_the_first_rows_of_a_whole_one() {
     let setup = setup(&scenario("word-count", &["input.words.count=20000"]), 3);
     let shown = |outcome: RunOutcome| {
         let finder = LifeFinder::new(&outcome, ClusterLayout::new(&setup.scenario)).unwrap();

@@ -10,7 +10,7 @@ use stormglass_topologies::Registry;
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_pinned_case_is_kept() {
+fn medium_every_pinned_case_is_kept() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     pinned::assert_kept(folder, &Registry::default());
 }

@@ -118,7 +118,7 @@ fn every_topic_shrinks_and_keeps_its_limit() {
 /// Shrinking removes a fork that the failure does not depend on.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_fork_that_does_not_matter_is_left_out() {
+fn medium_a_fork_that_does_not_matter_is_left_out() {
     let (signature, case) = failure("storm", "zombie-accepted");
     let scenario = Arc::new(case.scenario().expect("it was just recorded"));
     let forked = (1..100).find_map(|n| {
@@ -140,7 +140,7 @@ fn a_fork_that_does_not_matter_is_left_out() {
 /// The check distinguishes each way in which a pinned case can become stale.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_stale_pinned_case_reports_why() {
+fn medium_a_stale_pinned_case_reports_why() {
     let (_, case) = failure("storm", "restore-one-too-far");
     let small = shrunk(&case, 1_000, 1).case;
     let check = |case: &Case| {

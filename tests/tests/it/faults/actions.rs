@@ -189,7 +189,7 @@ fn check_action(kind: ActionKind, action: &str) -> Result<(), String> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_cluster_survives_every_action_and_feels_it() {
+fn medium_a_cluster_survives_every_action_and_feels_it() {
     let runs = ActionKind::ALL.iter().flat_map(|kind| examples(*kind).iter().map(|a| (*kind, a)));
     let failed: Vec<String> = runs.filter_map(|(kind, a)| check_action(kind, a).err()).collect();
     assert!(failed.is_empty(), "{}", failed.join("\n"));

@@ -77,7 +77,7 @@ fn a_bad_link_is_tried_ever_more_rarely() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn tasks_leave_a_worker_that_lacks_a_service_or_its_disk() {
+fn medium_tasks_leave_a_worker_that_lacks_a_service_or_its_disk() {
     assert_holds(&run(NO_STORE, &["cluster.spares=1"]));
     assert_holds(&run("cut = { from = 'worker-of:words', to = 'broker', for = 'forever' }", &[]));
     let stall = "stall-disk = { who = 'worker-of:count', for = 'forever' }";
@@ -91,7 +91,7 @@ fn tasks_leave_a_worker_that_lacks_a_service_or_its_disk() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn tasks_leave_a_worker_whose_disk_fails_each_request() {
+fn medium_tasks_leave_a_worker_whose_disk_fails_each_request() {
     let lost = "lose-disk = { who = 'worker-of:count', for = 'forever' }";
     let faults = format!("fault=[{{ at = '8s', {lost} }}, {CRASH}]");
     let scenario = job(&["state.backend=embedded", "cluster.restart-delay=1s", &faults]);
@@ -107,7 +107,7 @@ fn a_store_that_is_down_costs_no_restart() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn reads_and_writes_avoid_a_silent_store() {
+fn medium_reads_and_writes_avoid_a_silent_store() {
     for fault in [
         "at = '8s', pause = { who = 'store', for = 'forever' }",
         "at = '8s', stall-disk = { who = 'store', for = 'forever' }",
@@ -155,7 +155,7 @@ fn a_real_engine_is_not_said_to_keep_a_worker_if_none_is_faulty() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn clients_leave_a_broker_that_hangs_or_lacks_its_leader() {
+fn medium_clients_leave_a_broker_that_hangs_or_lacks_its_leader() {
     for (broker, other) in [(1, 2), (2, 3), (3, 1)] {
         let pause = |role| format!("pause = {{ who = '{role}-{broker}', for = 'forever' }}");
         assert_holds(&run(&pause("broker"), &["cluster.brokers=3"]));
@@ -271,7 +271,7 @@ fn a_leader_that_cannot_fence_passes_leadership_on() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_job_stalls_where_its_real_engine_does() {
+fn medium_a_job_stalls_where_its_real_engine_does() {
     let flink = run(NO_STORE, &["cluster.profile=flink"]);
     assert!(flink.warnings.contains(&Warning::FlinkKeepsWorker { left: 2 }), "{flink:#?}");
     let fault =
@@ -290,7 +290,7 @@ fn a_job_stalls_where_its_real_engine_does() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn chaos_leaves_a_core_that_finishes_the_job() {
+fn medium_chaos_leaves_a_core_that_finishes_the_job() {
     let chaos = "chaos=[{ lasting.faults = 4 }]";
     let scenario = job(&[REPLICATED[0], REPLICATED[1], "cluster.coordinators=3", chaos]);
     for seed in 0..12 {

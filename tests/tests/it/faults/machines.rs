@@ -61,7 +61,7 @@ const BACKPRESSURE: [&str; 6] = [
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn allocation_failures_are_reported_and_survived() {
+fn medium_allocation_failures_are_reported_and_survived() {
     let unaligned = "checkpoint.alignment=unaligned";
     let cases: [(Site, Role, u64, &[&str]); 6] = [
         (Site::TaskState, Role::Worker, 2_000, &[]),

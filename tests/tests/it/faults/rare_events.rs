@@ -24,7 +24,7 @@ fn fired(outcome: &RunOutcome) -> BTreeMap<&'static str, u64> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn all_rare_events_occur_and_break_nothing() {
+fn medium_all_rare_events_occur_and_break_nothing() {
     let mut all: BTreeMap<&str, u64> = BTreeMap::new();
     for backend in ["file", "log"] {
         let backend = format!("state.backend={backend}");

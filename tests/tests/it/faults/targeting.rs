@@ -230,7 +230,7 @@ fn what_comes_after_something_waits_for_it() {
 /// fault waits for another occurrence of the phase.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_aim_can_be_taken() {
+fn medium_every_aim_can_be_taken() {
     let fault_free = scenario("");
     let pause = || {
         let lasting = stormglass_sim::units::Between::just(Span::millis(20));
@@ -292,7 +292,7 @@ fn provocation(need: Precondition) -> Option<&'static str> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_phase_comes_when_it_is_provoked() {
+fn medium_every_phase_comes_when_it_is_provoked() {
     for &phase in Phase::ALL {
         let mut aims = ProtocolRole::ALL.iter().filter_map(|part| phase_trigger(phase, *part));
         let (Some(first), Some((_, target))) =

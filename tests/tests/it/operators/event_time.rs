@@ -22,7 +22,7 @@ use stormglass_topologies::words::Words;
 /// Here that happens only if configured, and each reopened window is reported.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn windows_open_again_only_if_event_time_begins_anew() {
+fn medium_windows_open_again_only_if_event_time_begins_anew() {
     let reopened = |settings: &[&str]| {
         let outcome = setup(&scenario("page-views", settings), 1).run();
         assert_holds(&outcome);

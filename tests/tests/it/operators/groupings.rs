@@ -139,7 +139,7 @@ fn all_survives() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn custom_survives() {
+fn medium_custom_survives() {
     let custom =
         || with_grouping(|to| _ = to.custom_grouping("words", "default", RoundRobin::default()));
     let published = run_with_faults(custom, 5);
@@ -173,7 +173,7 @@ fn diamond() -> TopologyBuilder {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn all_of_them_together_survive() {
+fn medium_all_of_them_together_survive() {
     assert_eq!(run_with_faults(diamond, 8), [4 * 9_000; 8]);
 }
 

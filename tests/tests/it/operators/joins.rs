@@ -15,7 +15,7 @@ use stormglass_topologies::visits::PageViews;
 /// exactly restores them.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn joins_and_patterns_survive_with_every_mechanism() {
+fn medium_joins_and_patterns_survive_with_every_mechanism() {
     for recovery in ["checkpoints", "micro-batches", "changelog", "active-replication"] {
         for name in ["ad-clicks", "card-fraud"] {
             let settings = [&*format!("recovery={recovery}"), "input.words.count=3000"];
@@ -58,7 +58,7 @@ fn last_visits(with_time: bool) -> TopologyBuilder {
 /// reported as output that does not follow from the input.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_time_of_an_absence_depends_on_the_run() {
+fn medium_the_time_of_an_absence_depends_on_the_run() {
     let registry = Registry::default()
         .with("last-visits", || last_visits(false))
         .with("with-time", || last_visits(true));

@@ -7,7 +7,7 @@ use stormglass_verdict::finding::Invariant;
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn each_is_caught_beside_a_sum_of_floats_a_tie_and_a_time_to_live() {
+fn medium_each_is_caught_beside_a_sum_of_floats_a_tie_and_a_time_to_live() {
     let scenario = scenario("operators", &["input.generator.name=late"]);
     assert_holds(&setup(&scenario, 0).run());
     for &bug in bugs::ALL {

@@ -67,7 +67,7 @@ fn longest_words() -> TopologyBuilder {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_longest_words_survive_a_crash() {
+fn medium_the_longest_words_survive_a_crash() {
     let registry = Registry::default().with("longest-words", longest_words);
     let words = InputSource::words(8_000, 2_000, 1.0);
     let rate = Rate::parse("1k/s").unwrap();

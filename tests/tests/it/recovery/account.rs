@@ -169,7 +169,7 @@ fn each_identity_breaks_for_its_planted_mistake() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_planned_restart_does_not_cut_a_recovery_short() {
+fn medium_a_planned_restart_does_not_cut_a_recovery_short() {
     let case = include_str!("../../../cases/account/spread-during-replay.toml");
     let outcome = prepared(case, &[]).run();
     assert_eq!(outcome.restarts.len(), 2);

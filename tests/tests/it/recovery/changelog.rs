@@ -30,7 +30,7 @@ fn recovery_time(settings: &[&str]) -> Span {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn copies_are_faster_than_standby_replicas_and_these_than_a_restore() {
+fn medium_copies_are_faster_than_standby_replicas_and_these_than_a_restore() {
     let restored = recovery_time(&["recovery=changelog"]);
     let standby = recovery_time(&["recovery=changelog", "changelog.standby-replicas=1"]);
     let active = recovery_time(&["recovery=active-replication"]);
@@ -92,7 +92,7 @@ fn a_restarted_worker_has_its_state_from_an_embedded_store() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn an_orderly_restart_waits_for_no_timeout() {
+fn medium_an_orderly_restart_waits_for_no_timeout() {
     let [killed, orderly] = ["kill", "orderly"].map(|stop| {
         let restart = format!("who = 'worker', down = '8s', every = '30s', stop = '{stop}'");
         let fault = format!("fault=[{{ at = '5s', rolling-restart = {{ {restart} }} }}]");

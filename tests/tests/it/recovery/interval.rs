@@ -155,7 +155,7 @@ fn the_adaptive_interval_is_as_good_as_the_best_fixed_one() {
 /// at once instead of starting from the configured interval.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_next_coordinator_knows_what_was_observed() {
+fn medium_the_next_coordinator_knows_what_was_observed() {
     let mut scenario = (*scenario("interval", &["cluster.coordinators=3"])).clone();
     let (crash_time, down) =
         (Time::Share(Between::just(Share::percent(80))), Some(Between::just(Span::secs(5))));

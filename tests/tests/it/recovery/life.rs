@@ -92,7 +92,7 @@ fn a_trial_waits_for_a_checkpoint_that_moves_state() {
 /// The pause makes the first deployment look overloaded, but only the second one is.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn each_deployment_has_its_own_trial_of_overload() {
+fn medium_each_deployment_has_its_own_trial_of_overload() {
     let text = "name = 'throttled'
         topology = { name = 'word-count', parallelism.count = 1, cpu.count = '80ms' }
         input = { rate = '10/s', words.count = 100 }

@@ -28,7 +28,7 @@ fn a_failed_tuple_is_read_again_at_once() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn tuples_that_are_held_survive_crashes() {
+fn medium_tuples_that_are_held_survive_crashes() {
     let scenario = scenario("swarm-lookups", &["input.words.count=2000"]);
     for seed in 0..15 {
         let outcome = setup(&scenario, seed).run();

@@ -17,7 +17,7 @@ fn run(settings: &[&str], seed: u64) -> RunOutcome {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn three_of_the_nine_pairs_are_exactly_once_and_the_others_break_that_claim() {
+fn medium_three_of_the_nine_pairs_are_exactly_once_and_the_others_break_that_claim() {
     for schedule in ["checkpoint.max-concurrent=1", PIPELINED] {
         for (spout, state) in KINDS.iter().flat_map(|spout| KINDS.map(|state| (*spout, state))) {
             let kinds = format!("micro-batches={{ spout = '{spout}', state = '{state}' }}");

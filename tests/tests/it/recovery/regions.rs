@@ -105,7 +105,7 @@ fn spared_tasks_stay_exactly_once_under_random_faults() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn forward_works_with_any_widths_and_mechanism() {
+fn medium_forward_works_with_any_widths_and_mechanism() {
     for (seed, recovery) in
         (0..).zip(["micro-batches", "acking", "stateful-bolts", "changelog", "active-replication"])
     {

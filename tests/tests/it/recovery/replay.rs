@@ -35,7 +35,7 @@ fn seeds_losing_state(window: &str) -> u32 {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_window_as_long_as_the_input_gives_all_state_back() {
+fn medium_a_window_as_long_as_the_input_gives_all_state_back() {
     assert_eq!(seeds_losing_state("1h"), 0);
     assert_eq!(seeds_losing_state("2s"), 4, "what came before the window is gone");
 }

@@ -64,7 +64,7 @@ crash = { who = "worker-of:batch" }
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
+fn medium_operator_lists_are_dealt_out_and_broadcast_maps_copied() {
     let all = [(2, 4, 4), (3, 2, 1), (1, 3, 2), (2, 7, 7), (2, 4, 3)];
     for (seed, (alerts, board, batch)) in (0..).zip(all) {
         let tasks = format!("alerts = {alerts}, board = {board}, batch = {batch}");
@@ -82,7 +82,7 @@ fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
+fn medium_a_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
     let log = ["state.backend=log", "state.incremental=true"];
     let file = ["state.backend=file", "state.incremental=true"];
     for (seed, state) in [(0, &[][..]), (1, &log[..]), (2, &file[..])] {

@@ -6,7 +6,7 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn crashes_show_duplicates_and_no_loss() {
+fn medium_crashes_show_duplicates_and_no_loss() {
     let scenario = scenario("stateful-bolts", &["input.words.count=6000"]);
     let mut with_duplicates = 0;
     for seed in 0..8 {
@@ -59,7 +59,7 @@ fn wide_trees_and_trees_that_end_are_followed_too() {
 /// With acking alone no tuple is lost, but a crashed worker loses its own state.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn plain_bolts_lose_the_state_of_their_worker() {
+fn medium_plain_bolts_lose_the_state_of_their_worker() {
     let settings = [
         "recovery=acking",
         "guarantee=at-least-once",
@@ -83,7 +83,7 @@ fn plain_bolts_lose_the_state_of_their_worker() {
 /// repeated.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn at_most_once_loses_and_never_repeats() {
+fn medium_at_most_once_loses_and_never_repeats() {
     let settings = ["recovery=acking", "guarantee=at-most-once", "input.words.count=8000"];
     let scenario = scenario("word-count", &settings);
     let mut lossy = 0;

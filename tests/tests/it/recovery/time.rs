@@ -41,7 +41,7 @@ fn reasons(outcome: &RunOutcome) -> Vec<&'static str> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_crash_before_the_first_output_takes_as_long_with_any_sink() {
+fn medium_a_crash_before_the_first_output_takes_as_long_with_any_sink() {
     for sink in ["transactional", "idempotent"] {
         let outcome = measured(TOO_SHORT, &[&format!("topology.sinks.publish={sink}")]);
         assert!((21.0..24.0).contains(&seconds(&outcome)), "{:#?}", outcome.recoveries);
@@ -64,7 +64,7 @@ fn a_machine_that_returns_restarts_the_job_unless_tasks_stay() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_restore_lasts_until_changelogs_are_read() {
+fn medium_a_restore_lasts_until_changelogs_are_read() {
     let heavy = ["state.bytes-per-key=10MB", "network.bandwidth=1Gbit/s", "recovery=changelog"];
     let outcome = measured(SMALL, &[&heavy[..], &[CRASH]].concat());
     assert!(outcome.restarts[0].restore > Span::secs(2), "{:#?}", outcome.restarts);
@@ -163,7 +163,7 @@ fn only_the_commit_wait_depends_on_the_sink() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_later_failover_of_flink_keeps_the_rhythm_of_commits() {
+fn medium_a_later_failover_of_flink_keeps_the_rhythm_of_commits() {
     let outcome = tolls(&[126, 280], "restart-strategy.fixed-delay={ attempts = 99 }");
     let waits = Vec::from_iter(outcome.recoveries.iter().map(|recovery| recovery.phases()[5]));
     assert!(waits[0] > Span::secs(80) && waits[1].is_zero(), "{:#?}", outcome.recoveries);

@@ -34,7 +34,7 @@ fn hits(outcome: &RunOutcome, name: &str) -> u64 {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn unaligned_checkpoints_hold_under_faults() {
+fn medium_unaligned_checkpoints_hold_under_faults() {
     for timeout in ["checkpoint.aligned-timeout=0s", "checkpoint.aligned-timeout=50ms"] {
         for name in ["storm", "reference", "word-count", "flight-delays"] {
             let short = if name == "storm" { &[] } else { short(name) };
@@ -91,7 +91,7 @@ fn a_busy_task_delays_no_heartbeat() {
 /// again.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn restored_in_flight_data_is_persisted_again() {
+fn medium_restored_in_flight_data_is_persisted_again() {
     let often = ["checkpoint.alignment=unaligned", "checkpoint.interval=100ms"];
     let scenario =
         scenario("word-count", &[&BACKPRESSURE[..9], &BACKPRESSURE[10..], &often].concat());
@@ -121,7 +121,7 @@ GROUP BY k, window_start, window_end
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn firing_timers_holds_up_barriers_unless_they_are_interruptible() {
+fn medium_firing_timers_holds_up_barriers_unless_they_are_interruptible() {
     let rows = (0..500).map(|key| format!("k{key},2026-01-01 00:0{}:30\n", key / 300));
     let file = "k,t\n".to_string() + &rows.collect::<String>();
     let expired = |settings: &[&str]| {

@@ -300,7 +300,7 @@ fn a_refusal_has_its_phase_component_and_reason() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn counts_continue_under_faults_and_the_plan_repeats_the_run() {
+fn medium_counts_continue_under_faults_and_the_plan_repeats_the_run() {
     let filtered = "query = 'SELECT word, COUNT(*) AS n FROM words WHERE CHAR_LENGTH(word) > 0 \
         GROUP BY word'";
     let faults = "fault=[{ at = '8s', crash.who = 'worker-1' }, \

@@ -205,7 +205,7 @@ fn random_queries_give_the_tables_of_sqlite() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn planted_bugs_give_other_tables_than_sqlite() {
+fn medium_planted_bugs_give_other_tables_than_sqlite() {
     use stormglass_sql_operators::bugs::{
         LONELY_ROW_KEPT, RANK_FORGETS_OTHERS, RETRACTION_IGNORED,
     };

@@ -33,7 +33,7 @@ fn rows_are_asked_for_and_files_merged() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_fork_keeps_pending_state_requests() {
+fn medium_a_fork_keeps_pending_state_requests() {
     assert_clones_share_its_future(&setup(&scenario("reference", SETTINGS), 3));
 }
 

@@ -23,7 +23,7 @@ use stormglass_topologies::words::Words;
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_kind_of_state_survives_crashes() {
+fn medium_every_kind_of_state_survives_crashes() {
     let entry = catalog::bug_scenarios().iter().find(|entry| entry.name == "states").unwrap();
     let scenario = Arc::new(entry.scenario().unwrap());
     let mut restored = 0;

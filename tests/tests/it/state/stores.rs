@@ -82,7 +82,7 @@ fn gigabyte_checkpoint_time(settings: &[&str]) -> Span {
 /// barrier, the last packet's trip through the replication pipeline, and two syncs.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_checkpoint_takes_as_long_as_its_bytes() {
+fn medium_a_checkpoint_takes_as_long_as_its_bytes() {
     let fast = "network.worker-bandwidth=200Mbit/s";
     let cases: [(&str, &[&str], u64); 6] = [
         ("one store", &["network.worker-bandwidth=100Mbit/s"], 80),
@@ -145,7 +145,7 @@ fn out_of_budget_reason(outcome: &RunOutcome) -> &Why {
 /// A corrupt replica is detected on read. The other replica is used and copied to a third store.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_rotten_replica_is_found_and_replaced() {
+fn medium_a_rotten_replica_is_found_and_replaced() {
     let rot = r#"[[fault]]
         on = { event = "checkpoint-completed", nth = "4" }
         times = 30
@@ -166,7 +166,7 @@ fn a_rotten_replica_is_found_and_replaced() {
 /// appear twice, and the verdict reports that.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_checkpoint_before_a_rotten_one_is_used() {
+fn medium_the_checkpoint_before_a_rotten_one_is_used() {
     let rot = r#"[[fault]]
         on = { event = "checkpoint-completed", nth = "6" }
         rot = { who = "store", file = 8 }"#;

@@ -5,7 +5,7 @@ use stormglass_tests::sources::tree;
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_declared_bug_has_one_row_in_the_matrix() {
+fn medium_every_declared_bug_has_one_row_in_the_matrix() {
     let mut declared = 0;
     for source in tree().iter().filter(|source| source.is_rust()) {
         if !source.code().iter().any(|(_, line)| line.contains("planted_bugs!")) {

@@ -111,7 +111,7 @@ fn timers_without_an_end_reach_the_limit_on_events() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn state_counts_across_checkpoints_and_tuples_do_not() {
+fn medium_state_counts_across_checkpoints_and_tuples_do_not() {
     let input = "input = { rate = '10/s', words = { count = 300, skew = 0.0 } }";
     assert!(matches!(
         unjudged_reason(&run(Runaway::AccumulatesKeys, input)),

@@ -36,7 +36,7 @@ fn a_slow_bolt_is_alive() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_rolling_restart_ends_on_all_workers() {
+fn medium_a_rolling_restart_ends_on_all_workers() {
     let outcome = run(
         0,
         "topology.cpu.count = \"10ms\"
@@ -70,7 +70,7 @@ fn detection_begins_with_the_death() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_long_restore_is_alive() {
+fn medium_a_long_restore_is_alive() {
     let outcome = run(
         0,
         "input = { rate = \"1k/s\", words = { count = 120_000, vocabulary = 100_000, skew = 0.0 } }
@@ -113,7 +113,7 @@ fn overload_is_not_judged() {
 /// are still queued.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn overload_is_named_after_restarts() {
+fn medium_overload_is_named_after_restarts() {
     let outcome = run(
         3,
         "topology.cpu.count = \"500ms\"
@@ -202,7 +202,7 @@ fn a_job_that_a_timer_slows_down_runs_to_its_end() {
 /// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn large_replicas_take_longer_to_replace() {
+fn medium_large_replicas_take_longer_to_replace() {
     let outcome = run(
         1,
         "input = { rate = \"200/s\", words = { count = 20_000, vocabulary = 500, skew = 0.0 } }
@@ -258,7 +258,7 @@ const MANY_TASKS: &str = "topology.max-parallelism = 300
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_store_that_is_always_busy_is_overload() {
+fn medium_a_store_that_is_always_busy_is_overload() {
     assert_eq!(overloaded_device(&run(0, MANY_TASKS)), Device::Disk);
     assert_holds(&run(0, &format!("{MANY_TASKS}\ncluster.stores = 4")));
     let core = run(

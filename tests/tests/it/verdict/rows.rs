@@ -70,7 +70,7 @@ fn seeds() -> std::ops::Range<u64> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn exactly_once_gives_each_row_once() {
+fn medium_exactly_once_gives_each_row_once() {
     for settings in [
         &["recovery=checkpoints"][..],
         &["recovery=micro-batches"],
@@ -88,7 +88,7 @@ fn exactly_once_gives_each_row_once() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_sink_with_keys_ends_with_the_last_row_of_each_key() {
+fn medium_a_sink_with_keys_ends_with_the_last_row_of_each_key() {
     let totals =
         ["topology.name=word-totals", "fault.1.crash.who=worker", "recovery=micro-batches"];
     for settings in [
@@ -153,7 +153,7 @@ fn without_checkpoints_each_record_has_a_row() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn submitted_topologies_have_rows_of_their_own() {
+fn medium_submitted_topologies_have_rows_of_their_own() {
     let setup = setup(&scenario("shared-cluster", &[]), 0);
     let outcome = setup.recording(|record| record.rows = RowRecording::First).run();
     let views = outcome.rows_of("page-views/publish").expect("it was submitted");
@@ -190,7 +190,7 @@ fn has_one_result((dimension, name): Feature) -> bool {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn generated_jobs_have_the_same_tables_without_faults() {
+fn medium_generated_jobs_have_the_same_tables_without_faults() {
     let seeds = range_from_env("ROWS_JOBS", 0..8);
     let (mut compared, mut different) = (0, Vec::new());
     for seed in seeds.clone() {

@@ -52,7 +52,7 @@ fn only_the_twin_shows_that_a_drain_leaves_rows_behind() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn only_the_twin_shows_that_a_skip_delays_rows() {
+fn medium_only_the_twin_shows_that_a_skip_delays_rows() {
     assert_only_the_twin_catches("idleness-skipped");
 }
 
@@ -62,7 +62,7 @@ const AT_LEAST_ONCE: &[&str] = &["guarantee=at-least-once", "checkpoint.mode=at-
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_stopped_query_is_compared_with_the_records_before_its_stop() {
+fn medium_a_stopped_query_is_compared_with_the_records_before_its_stop() {
     for mode in [&[][..], AT_LEAST_ONCE] {
         for drain in [false, true] {
             let stop = format!("operation=[{{ at='50%', stop-with-savepoint.drain={drain} }}]");

@@ -66,7 +66,10 @@ proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(64))]
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn every_plan_is_admitted_and_lies_in_the_storm(seed: u64, which in 0..=GENERATORS.len()) {
+    fn medium_every_plan_is_admitted_and_lies_in_the_storm(
+        seed: u64,
+        which in 0..=GENERATORS.len()
+    ) {
         let chaos = GENERATORS.get(which).map_or(GENERATORS.concat(), ToString::to_string);
         check(&with_chaos(&chaos), seed);
     }
@@ -74,7 +77,7 @@ proptest! {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_shipped_storms_keep_their_promises() {
+fn medium_the_shipped_storms_keep_their_promises() {
     for name in ["swarm", "aimed"] {
         let scenario = catalog::load(name, &[] as &[&str]).unwrap();
         (0..12).for_each(|seed| check(&scenario, seed));
@@ -130,7 +133,7 @@ fn a_generator_more_disturbs_no_other() {
 /// Every kind of fault occurs in many seeds and is absent from many others.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn kinds_differ_by_seed() {
+fn medium_kinds_differ_by_seed() {
     let scenario = with_chaos("[[chaos]]\nswarm = { kinds = '50%' }\n");
     let (mut seeds, mut none) = (BTreeMap::<&str, u32>::new(), 0);
     for seed in 0..400 {

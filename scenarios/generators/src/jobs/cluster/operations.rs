@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn a_job_with_checkpoints_has_the_step_and_the_end_of_its_number() {
+    fn medium_a_job_with_checkpoints_has_the_step_and_the_end_of_its_number() {
         for number in 0..30 {
             let Combination { mechanism, step, end, .. } = Combination::numbered(number);
             if mechanism == RecoveryMechanism::Checkpoints {

@@ -230,7 +230,7 @@ fn windows_agree() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn joins_agree() {
+fn medium_joins_agree() {
     assert_agree(|trial| {
         let columns = [&["number"][..], &["digit", "number"], &[]];
         let [left, right] = [(); 2].map(|()| JoinInput::new(KEY, "time", trial.pick(&columns)));

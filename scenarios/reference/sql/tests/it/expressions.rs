@@ -12,7 +12,7 @@ fn unescape(expression: &str) -> String {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn expressions_have_the_values_of_flink() {
+fn medium_expressions_have_the_values_of_flink() {
     let tables = [StaticTable {
         name: "t".into(),
         columns: vec!["one".into()],

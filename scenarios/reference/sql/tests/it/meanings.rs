@@ -152,7 +152,7 @@ fn open_columns(query: &str) -> Result<String, String> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn meanings_allow_each_order_of_arrival_and_are_as_open_as_listed() {
+fn medium_meanings_allow_each_order_of_arrival_and_are_as_open_as_listed() {
     let (listed, mut failures) = (include_str!("meanings.txt").replace("\n    ", " "), Vec::new());
     let cases = listed.lines().filter(|line| !line.starts_with("--"));
     for (letters, query) in cases.filter_map(|line| line.split_once(' ')) {

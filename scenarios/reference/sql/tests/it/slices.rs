@@ -48,7 +48,7 @@ fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn slices_change_no_result() {
+fn medium_slices_change_no_result() {
     let lengths = "INTERVAL '10' MINUTE, INTERVAL '1' HOUR, INTERVAL '3' MINUTE";
     for (kind, lengths) in
         [("TUMBLE", "INTERVAL '10' MINUTE"), ("HOP", lengths), ("CUMULATE", lengths)]

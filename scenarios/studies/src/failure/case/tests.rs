@@ -12,7 +12,7 @@ use super::Case;
 /// `at-least-once`).
 #[test]
 #[ignore = "slow: a few seconds"]
-fn a_case_of_what_a_seed_drew_can_be_read_again() {
+fn medium_a_case_of_what_a_seed_drew_can_be_read_again() {
     let settings = ["input.words.count=200", "phases.lull=60s"];
     let scenario = Arc::new(catalog::load("swarm", &settings).expect("in the catalog"));
     let registry = Registry::default();

@@ -39,7 +39,7 @@ fn numbers_are_rounded_to_digits_and_instants_to_multiples() {
 /// Printing a scenario's keys and parsing them again preserves the settings that the seed drew.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn every_scenario_of_the_catalog_can_be_written_as_its_seed_has_it() {
+fn medium_every_scenario_of_the_catalog_can_be_written_as_its_seed_has_it() {
     for name in catalog::list().iter().map(|entry| entry.name) {
         let scenario = catalog::load(name, &["input.partitions=3"]).expect("in the catalog");
         for seed in 0..6 {

@@ -39,7 +39,7 @@ fn a_mechanism_that_cannot_run_a_scenario_says_why() {
 /// The faults of `flight-delays` are triggered by events and target the worker of a component.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn the_same_faults_strike_all_variants() {
+fn medium_the_same_faults_strike_all_variants() {
     let scenario = catalog::load("flight-delays", &["input.csv.limit=2000"]).unwrap();
     let registry = Registry::default();
     let all = RecoveryMechanism::ALL.iter();

@@ -253,7 +253,7 @@ fn run_recorded(job: RecordedScript, edit: impl Fn(String) -> String) -> Result<
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn recorded_jobs_write_their_records() {
+fn medium_recorded_jobs_write_their_records() {
     for job in RecordedScript::all() {
         let verdict = run_recorded(job, |script| script);
         assert!(verdict.is_ok(), "{}: {verdict:?}", job.name);
