@@ -61,7 +61,7 @@ impl ProjectSources {
             file.text.contains("flink.table") && FUNCTIONS.iter().any(|it| file.text.contains(it))
         };
         self.function_sources.extend(files.iter().filter(has_function).map(|it| it.path.clone()));
-        Ok(read_programs(&files))
+        read_programs(&files)
     }
 
     /// Adds a program that is named itself. The others of its folder can have its constants.
@@ -73,7 +73,7 @@ impl ProjectSources {
             Some(ProgramFile { text: self.found_text(&folder, &path).ok()?, path })
         });
         let own = ProgramFile { text: self.checkout.read(&path)?, path: path.clone() };
-        let mut programs = read_programs(&Vec::from_iter(texts.chain([own])));
+        let mut programs = read_programs(&Vec::from_iter(texts.chain([own])))?;
         programs.retain(|program| program.path == path);
         if programs.iter().all(|it| !it.has_sql && it.unread.is_empty() && it.launches.is_empty()) {
             let problem = Diagnostic::new(&path, "this program passes no SQL to Flink");

@@ -1,20 +1,27 @@
 //! The SQL and the settings that programs in Python and Java pass to Flink. No program runs.
 //!
-//! `sources` parses the files. The `interpreter` follows each entry point through constants,
-//! formatting, loops over lists and calls of the project's own functions. Any other `value` is a
-//! placeholder. `library` has the methods of texts and collections, and `table_api` those of Flink.
+//! `sources` parses the files. The `interpreter` follows each of the `entry_points` through
+//! constants, formatting, loops over lists and calls of the project's own functions. Any other
+//! `value` is a placeholder. `library` has the methods of texts and collections, and `table_api`
+//! those of Flink. All these modules need the feature `tree-sitter`.
 
 use std::collections::BTreeSet;
 
-use self::interpreter::Interpreter;
-use self::sources::Sources;
-pub use self::sources::{ProgramFile, is_parsed};
+use stormglass_format::problem::Diagnostic;
+
 use super::regex;
 
+#[cfg(feature = "tree-sitter")]
+mod entry_points;
+#[cfg(feature = "tree-sitter")]
 mod interpreter;
+#[cfg(feature = "tree-sitter")]
 mod library;
+#[cfg(feature = "tree-sitter")]
 mod sources;
+#[cfg(feature = "tree-sitter")]
 mod table_api;
+#[cfg(feature = "tree-sitter")]
 mod value;
 
 /// Calls of Flink's Table API that take SQL or settings, in Java, Scala, Kotlin and Python.
@@ -28,6 +35,17 @@ const OUTPUT: &str = concat!(
     r"(?i)subprocess|os\.system|process_?builder|",
     r"requests|urllib|http_?(?:x|client)|Operator\(|\.write",
 );
+
+#[derive(Clone, Debug)]
+pub struct ProgramFile {
+    pub path: String,
+    pub text: String,
+}
+
+/// Whether a file has a language for which there is a parser.
+pub fn is_parsed(path: &str) -> bool {
+    path.ends_with(".py") || path.ends_with(".java")
+}
 
 /// The statements of one entry point.
 #[derive(Clone, Debug, Default)]
@@ -63,51 +81,42 @@ pub fn calls_table_api(source: &str) -> bool {
 
 /// Reads the programs of a project. Returns an entry for each that starts a job of Flink, also for
 /// one without SQL.
-pub fn read_programs(files: &[ProgramFile]) -> Vec<ProgramSql> {
-    let is_of_flink =
-        |file: &&ProgramFile| mentions_flink(&file.text) || calls_table_api(&file.text);
-    let of_flink = Vec::from_iter(files.iter().filter(is_of_flink).map(ProgramFile::stem));
-    if of_flink.is_empty() {
-        return unfollowed(files, &[]);
+///
+/// # Errors
+/// If a program passes SQL to Flink, and the build lacks the feature `tree-sitter`.
+pub fn read_programs(files: &[ProgramFile]) -> Result<Vec<ProgramSql>, Diagnostic> {
+    if !files.iter().any(uses_flink) {
+        return Ok(unfollowed(files, &[]));
     }
-    let trees = sources::parse(files);
-    let (sources, api) = (Sources::new(files, &trees), regex(TABLE_API));
-    let (mut programs, mut entered) = (Vec::new(), BTreeSet::new());
-    let mut run = |file: usize, start, entered: &mut BTreeSet<usize>| {
-        let mut interpreter = Interpreter::new(&sources, file);
-        interpreter.start(start);
-        entered.append(&mut interpreter.entered);
-        programs.extend(interpreter.finish());
-    };
-    for (at, file) in files.iter().enumerate() {
-        if is_of_flink(&file) || of_flink.iter().any(|stem| file.text.contains(stem)) {
-            run(at, sources.main_of(at), &mut entered);
-        }
-    }
-    // A framework calls the functions that no program names, unless their file has run.
-    let has_sql = |at: &usize| {
-        let function = &sources.functions[*at];
-        is_of_flink(&&files[function.file])
-            && api.is_match(sources.text(function.file, function.node))
-    };
-    let with_sql = Vec::from_iter((0..sources.functions.len()).filter(has_sql));
-    let file_of = |at: &usize| sources.functions[*at].file;
-    let has_run =
-        BTreeSet::from_iter(with_sql.iter().filter(|at| entered.contains(at)).map(file_of));
-    let idle = &BTreeSet::from_iter(with_sql.iter().map(file_of)) - &has_run;
-    for at in (0..sources.functions.len()).filter(|at| idle.contains(&file_of(at))) {
-        if !entered.contains(&at) && !sources.is_named(at) {
-            run(file_of(&at), Some(at), &mut entered);
-        }
-    }
-    for at in with_sql.into_iter().filter(|at| !entered.contains(at) && sources.is_named(*at)) {
-        let function = &sources.functions[at];
-        let unread = [sources.place(function.file, function.node).to_string()].into();
-        let path = files[function.file].path.clone();
-        programs.push(ProgramSql { path, unread, ..ProgramSql::default() });
-    }
+    #[cfg(feature = "tree-sitter")]
+    let mut programs = entry_points::interpret(files);
+    #[cfg(not(feature = "tree-sitter"))]
+    let mut programs = jobs_without_sql(files)?;
     programs.extend(unfollowed(files, &programs));
-    programs
+    Ok(programs)
+}
+
+fn uses_flink(file: &ProgramFile) -> bool {
+    mentions_flink(&file.text) || calls_table_api(&file.text)
+}
+
+/// Returns the files that start a job, or an error for one whose SQL only a parser could read.
+#[cfg(not(feature = "tree-sitter"))]
+fn jobs_without_sql(files: &[ProgramFile]) -> Result<Vec<ProgramSql>, Diagnostic> {
+    let (table_api, starts_job) = (regex(TABLE_API), regex("(?i)get_?execution_?environment"));
+    let mut programs = Vec::new();
+    for ProgramFile { path, text } in files {
+        if table_api.is_match(text) {
+            let message =
+                "SQL in Python or Java needs the feature `tree-sitter`, which this build lacks";
+            return Err(Diagnostic::new(path, message)
+                .help("use a released program, or build it with `--features tree-sitter`"));
+        }
+        if starts_job.is_match(text) {
+            programs.push(ProgramSql { path: path.clone(), ..ProgramSql::default() });
+        }
+    }
+    Ok(programs)
 }
 
 /// Returns the files that declare a table of Flink, but pass it on in another way than by its API.

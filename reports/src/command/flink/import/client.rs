@@ -1,7 +1,6 @@
 //! Client of Flink's REST API. It sends only `GET` requests, and follows no redirect.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -10,11 +9,13 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_sim::time::Span;
 use ureq::http::uri::Authority;
 use ureq::http::{HeaderName, HeaderValue, Uri};
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 
 use super::ImportArgs;
 use crate::command::progress::StatusLine;
 use crate::files;
+
+#[cfg(feature = "tls")]
+mod tls;
 
 const MAX_BYTES: u64 = 100 << 20;
 
@@ -47,36 +48,21 @@ impl<'a> RestClient<'a> {
         };
         let shown_address =
             address.replacen(authority, authority.rsplit('@').next().unwrap_or_default(), 1);
-        #[allow(deprecated, reason = "the other provider takes minutes to build")]
-        let mut tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        if let Some(path) = ca_cert {
-            tls = tls.root_certs(read_certificates(path)?);
-        }
-        let headers = read_headers(headers)?;
-        let agent = ureq::Agent::config_builder()
+        let config = ureq::Agent::config_builder()
             .timeout_global(Some(*timeout))
             .max_redirects(0)
-            .http_status_as_error(false)
-            .tls_config(tls.build())
-            .build()
-            .into();
+            .http_status_as_error(false);
+        #[cfg(feature = "tls")]
+        let config = config.tls_config(tls::config(ca_cert.as_deref())?);
+        let is_https = uri.as_ref().and_then(Uri::scheme_str) == Some("https");
+        if cfg!(not(feature = "tls")) && (is_https || ca_cert.is_some()) {
+            let message = "HTTPS and --ca-cert need the feature `tls`, which this build lacks";
+            return Err(Diagnostic::new(&shown_address, message)
+                .help("use a released program, or build it with `--features tls`"));
+        }
+        let (agent, headers) = (config.build().into(), read_headers(headers)?);
         Ok(RestClient { status, agent, address: address.into(), shown_address, headers })
     }
-}
-
-fn read_certificates(path: &Path) -> Result<RootCerts, Diagnostic> {
-    let mut certificates = Vec::new();
-    for item in parse_pem(files::read(path)?.as_bytes()) {
-        if let Ok(PemItem::Certificate(certificate)) = item {
-            certificates.push(certificate);
-        }
-    }
-    if certificates.is_empty() {
-        let message = "there is no certificate in this file";
-        return Err(Diagnostic::new(&path.display().to_string(), message).help("name a PEM file"));
-    }
-    Ok(RootCerts::new_with_certs(&certificates))
 }
 
 fn read_headers(arguments: &[String]) -> Result<Vec<(HeaderName, HeaderValue)>, Diagnostic> {
@@ -103,7 +89,8 @@ impl JobManager for RestClient<'_> {
             ureq::Error::Timeout(_) => {
                 problem("there is no answer in time".into(), "raise --timeout, or try again later")
             }
-            error if is_certificate_refused(&error) => problem(
+            #[cfg(feature = "tls")]
+            error if tls::is_certificate_refused(&error) => problem(
                 format!("the connection failed: {error}"),
                 "name the cluster's authority with --ca-cert",
             ),
@@ -143,13 +130,4 @@ impl JobManager for RestClient<'_> {
             }
         });
     }
-}
-
-fn is_certificate_refused(error: &ureq::Error) -> bool {
-    let tls = match error {
-        ureq::Error::Rustls(error) => Some(error),
-        ureq::Error::Io(error) => error.get_ref().and_then(|cause| cause.downcast_ref()),
-        _ => None,
-    };
-    matches!(tls, Some(rustls::Error::InvalidCertificate(_)))
 }

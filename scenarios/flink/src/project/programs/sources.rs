@@ -4,18 +4,8 @@ use std::path::Path;
 
 use tree_sitter::{Node, Parser, Tree};
 
+use super::ProgramFile;
 use super::value::SourceLine;
-
-#[derive(Clone, Debug)]
-pub struct ProgramFile {
-    pub path: String,
-    pub text: String,
-}
-
-/// Whether a file has a language for which there is a parser.
-pub fn is_parsed(path: &str) -> bool {
-    path.ends_with(".py") || path.ends_with(".java")
-}
 
 impl ProgramFile {
     /// Returns the name of its module or class.
