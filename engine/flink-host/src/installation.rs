@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{env, fs};
 
-use stormglass_jvm::embedded;
-use stormglass_jvm::host_jar::{EmbeddedFile, HostJar, HostSources};
+use include_dir::include_dir;
+use stormglass_jvm::host_jar::{EmbeddedFolder, HostJar, HostSources, files_below};
 use stormglass_jvm::jdk::Jdk;
 use stormglass_jvm::tools::{self, word};
 
-const HOST: &[EmbeddedFile] = include!(concat!(env!("OUT_DIR"), "/java_files.rs"));
+static JAVA: EmbeddedFolder = include_dir!("$CARGO_MANIFEST_DIR/java");
+static VENDOR: EmbeddedFolder = include_dir!("$CARGO_MANIFEST_DIR/vendor");
 
 const TESTED: &str = "1.20 and 2.3";
 const REMEDY: &str = "name the folder of Flink with --flink DIR or FLINK_HOME, or run `pip install \
@@ -48,7 +49,8 @@ impl FlinkInstallation {
         }
         let libraries = Libraries::find(given).map_err(|why| format!("{why}; {REMEDY}"))?;
         let Libraries { home, version, jars } = libraries;
-        let sources = HostSources { files: HOST, options: &[], libraries: jars };
+        let files = [files_below(&JAVA, &[""]), files_below(&VENDOR, &[""])].concat();
+        let sources = HostSources { files, options: &[], libraries: jars };
         let host = HostJar::prepare(Jdk::find()?, sources).map_err(|error| {
             format!(
                 "the host for Java jobs, which is tested with Flink {TESTED}, cannot be compiled \

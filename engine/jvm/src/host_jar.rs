@@ -6,45 +6,39 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::{env, io};
 
+use include_dir::{Dir, DirEntry, include_dir};
 use sha2::{Digest, Sha256};
 use stormglass_multilang::process::temporary_folder;
 
 use crate::jdk::Jdk;
 use crate::tools::{self, word};
 
-/// A file that the program contains, with its path in its crate.
-#[derive(Debug)]
-pub struct EmbeddedFile {
-    pub path: &'static str,
-    pub bytes: &'static [u8],
-}
+/// A folder that the program contains. Cargo notices a changed file in it, but a new file only when
+/// another one changes, too.
+pub type EmbeddedFolder = Dir<'static>;
+pub type EmbeddedFile = &'static include_dir::File<'static>;
 
-/// Embeds a file of the calling crate.
-#[macro_export]
-macro_rules! embedded {
-    ($path:literal) => {
-        $crate::host_jar::EmbeddedFile {
-            path: $path,
-            bytes: include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/", $path)),
-        }
-    };
-}
-
-const SHARED: &[EmbeddedFile] = &[
-    embedded!("java/stormglass/jvm/AccessGuard.java"),
-    embedded!("java/stormglass/jvm/ClassFiles.java"),
-    embedded!("java/stormglass/jvm/Patches.java"),
-    embedded!("java/stormglass/jvm/Unseeded.java"),
-    embedded!("vendor/asm-9.8.jar"),
-    embedded!("vendor/asm-commons-9.8.jar"),
-    embedded!("vendor/asm-tree-9.8.jar"),
-];
+pub(crate) static JAVA: EmbeddedFolder = include_dir!("$CARGO_MANIFEST_DIR/java");
+static VENDOR: EmbeddedFolder = include_dir!("$CARGO_MANIFEST_DIR/vendor");
 const JAR: &str = "host.jar";
 
-/// The sources of a host. Its files include `java/MANIFEST.MF` and `java/jvm.options`.
+/// Returns the files of `folder` that are at or below one of `paths`. The empty path selects all.
+pub fn files_below(folder: &'static EmbeddedFolder, paths: &[&str]) -> Vec<EmbeddedFile> {
+    let mut files = Vec::new();
+    for entry in folder.entries() {
+        match entry {
+            DirEntry::Dir(inner) => files.extend(files_below(inner, paths)),
+            DirEntry::File(file) => files.push(file),
+        }
+    }
+    files.retain(|file| paths.iter().any(|path| file.path().starts_with(path)));
+    files
+}
+
+/// The sources of a host. Its files include `MANIFEST.MF` and `jvm.options`.
 #[derive(Debug)]
 pub struct HostSources {
-    pub files: &'static [EmbeddedFile],
+    pub files: Vec<EmbeddedFile>,
     /// Further options of `javac`.
     pub options: &'static [&'static str],
     /// The user's libraries against which it is compiled.
@@ -63,7 +57,9 @@ pub struct HostJar {
 impl HostJar {
     /// Compiles the host, unless the cache has it. Without a cache that can be written, the result
     /// lasts as long as this process.
-    pub fn prepare(jdk: Jdk, sources: HostSources) -> io::Result<HostJar> {
+    pub fn prepare(jdk: Jdk, mut sources: HostSources) -> io::Result<HostJar> {
+        let shared = [files_below(&JAVA, &["stormglass/jvm"]), files_below(&VENDOR, &[""])];
+        sources.files.splice(0..0, shared.concat());
         let key = cache_key(&jdk, &sources);
         let entry = user_cache().and_then(|cache| CacheEntry::lock(cache.join(&key)).ok());
         let entry = match entry {
@@ -79,22 +75,26 @@ impl HostJar {
 
     /// The jar gets its name last, so an interrupted compilation is repeated.
     fn compile(&self) -> io::Result<()> {
-        let files = SHARED.iter().chain(self.sources.files);
-        for file in files.clone() {
-            let path = self.folder.join(file.path);
+        for file in &self.sources.files {
+            let path = self.folder.join(file.path());
             fs::create_dir_all(path.parent().expect("it is in the folder"))?;
-            fs::write(path, file.bytes)?;
+            fs::write(path, file.contents())?;
         }
         let class_path = self.class_path();
         let mut javac = vec!["-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none"];
         javac.extend(["-nowarn", "-Xmaxerrs", "3", "-encoding", "UTF-8", "-d", "classes"]);
         javac.extend(["-cp", &class_path]);
         javac.extend(self.sources.options);
-        javac.extend(files.map(|file| file.path).filter(|path| path.ends_with(".java")));
+        javac.extend(self.paths_ending_with(".java"));
         self.run_tool("javac", &javac)?;
-        self.run_tool("jar", &["cfm", "new.jar", "java/MANIFEST.MF", "-C", "classes", "."])?;
+        self.run_tool("jar", &["cfm", "new.jar", "MANIFEST.MF", "-C", "classes", "."])?;
         fs::remove_dir_all(self.folder.join("classes"))?;
         fs::rename(self.folder.join("new.jar"), self.folder.join(JAR))
+    }
+
+    fn paths_ending_with(&self, suffix: &str) -> Vec<&'static str> {
+        let paths = self.sources.files.iter().filter_map(|file| file.path().to_str());
+        paths.filter(|path| path.ends_with(suffix)).collect()
     }
 
     fn run_tool(&self, name: &str, arguments: &[&str]) -> io::Result<String> {
@@ -107,9 +107,8 @@ impl HostJar {
 
     /// Returns the paths of the host and of all libraries that it needs.
     pub fn class_path(&self) -> String {
-        let files = SHARED.iter().chain(self.sources.files);
-        let own = files.map(|file| file.path).filter(|path| path.ends_with(".jar"));
-        let own = [JAR].into_iter().chain(own).map(|path| word(&self.folder.join(path)));
+        let own = [JAR].into_iter().chain(self.paths_ending_with(".jar"));
+        let own = own.map(|path| word(&self.folder.join(path)));
         Vec::from_iter(own.chain(self.sources.libraries.iter().cloned())).join(":")
     }
 
@@ -117,7 +116,7 @@ impl HostJar {
     pub fn command(&self) -> Vec<String> {
         vec![
             word(&self.jdk.tool("java")),
-            format!("@{}", self.folder.join("java/jvm.options").display()),
+            format!("@{}", self.folder.join("jvm.options").display()),
             format!("-javaagent:{}", self.folder.join(JAR).display()),
         ]
     }
@@ -149,9 +148,9 @@ fn user_cache() -> Option<PathBuf> {
 fn cache_key(jdk: &Jdk, sources: &HostSources) -> String {
     let mut hash = Sha256::new();
     hash.update(format!("{}\0{}\0{:?}", jdk.home.display(), jdk.version, sources.libraries));
-    for file in SHARED.iter().chain(sources.files) {
-        hash.update(format!("\0{}\0", file.path));
-        hash.update(file.bytes);
+    for file in &sources.files {
+        hash.update(format!("\0{}\0", file.path().display()));
+        hash.update(file.contents());
     }
     hash.finalize().iter().take(12).map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,48 +1,11 @@
 //! The host that runs a program's real threads in turns; see the package `stormglass.turns`.
 
-use crate::embedded;
-use crate::host_jar::{EmbeddedFile, HostJar, HostSources};
+use crate::host_jar::{HostJar, HostSources, JAVA, files_below};
 use crate::jdk::Jdk;
 
-const FILES: &[EmbeddedFile] = &[
-    embedded!("java/MANIFEST.MF"),
-    embedded!("java/jvm.options"),
-    embedded!("java/stormglass/turns/Adapter.java"),
-    embedded!("java/stormglass/turns/Agent.java"),
-    embedded!("java/stormglass/turns/ClassPath.java"),
-    embedded!("java/stormglass/turns/Counters.java"),
-    embedded!("java/stormglass/turns/Events.java"),
-    embedded!("java/stormglass/turns/Hooks.java"),
-    embedded!("java/stormglass/turns/Instance.java"),
-    embedded!("java/stormglass/turns/KafkaClients.java"),
-    embedded!("java/stormglass/turns/Link.java"),
-    embedded!("java/stormglass/turns/LinkChannel.java"),
-    embedded!("java/stormglass/turns/LinkProvider.java"),
-    embedded!("java/stormglass/turns/LinkSelector.java"),
-    embedded!("java/stormglass/turns/LinkSocket.java"),
-    embedded!("java/stormglass/turns/Main.java"),
-    embedded!("java/stormglass/turns/Rewriter.java"),
-    embedded!("java/stormglass/turns/RunGuard.java"),
-    embedded!("java/stormglass/turns/Strand.java"),
-    embedded!("java/stormglass/turns/Turns.java"),
-];
-
-const STORM_FILES: &[EmbeddedFile] = &[
-    embedded!("java/MANIFEST.MF"),
-    embedded!("java/org/apache/storm/LocalCluster.java"),
-    embedded!("java/org/apache/storm/LocalDRPC.java"),
-    embedded!("java/org/apache/storm/trident/topology/state/TransactionalState.java"),
-    embedded!("java/stormglass/storm/DurableState.java"),
-    embedded!("java/stormglass/storm/Hub.java"),
-    embedded!("java/stormglass/storm/Main.java"),
-    embedded!("java/stormglass/storm/Nimbus.java"),
-    embedded!("java/stormglass/storm/Observations.java"),
-    embedded!("java/stormglass/storm/TracedBolt.java"),
-    embedded!("java/stormglass/storm/TracedSpout.java"),
-    embedded!("java/stormglass/storm/TracedState.java"),
-    embedded!("java/stormglass/storm/TracedTuple.java"),
-    embedded!("java/stormglass/storm/Workers.java"),
-];
+/// Paths below the folder `java`.
+const FILES: &[&str] = &["MANIFEST.MF", "jvm.options", "stormglass/turns"];
+const STORM_FILES: &[&str] = &["MANIFEST.MF", "org/apache/storm", "stormglass/storm"];
 
 /// Returns the command that starts the host, without its arguments. For the libraries of a Storm,
 /// it also returns the jar of the adapter. Compiles both at first use.
@@ -53,7 +16,8 @@ pub fn command(storm: Option<Vec<String>>) -> Result<(Vec<String>, Option<String
     // A hook must not link a call site while the JDK is in one of its patched methods.
     let options =
         &["-XDstringConcat=inline", "--add-exports=java.base/jdk.internal.misc=ALL-UNNAMED"];
-    let prepare = |files, libraries, what: &str| {
+    let prepare = |paths: &[&str], libraries, what: &str| {
+        let files = files_below(&JAVA, paths);
         HostJar::prepare(Jdk::find()?, HostSources { files, options, libraries })
             .map_err(|error| format!("{what} cannot be compiled: {error}"))
     };
