@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use similar::{Algorithm, ChangeTag};
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::case_file;
 use stormglass_harness::output::Unwritable;
@@ -66,9 +67,15 @@ pub(super) fn compare_texts(
         let lines = surplus_lines(&old, &new);
         let how = if lines.is_empty() { " in its order" } else { "" };
         part.line("snapshot", format!("{} differs from this run{how}", path.display()));
+        if name == STORY || lines.is_empty() {
+            // A line that has only moved says nothing without its neighbours.
+            let context = if lines.is_empty() { 1 } else { 0 };
+            add_unified_diff(&old, &new, context, part);
+            continue;
+        }
         let mut sinks = BTreeMap::new();
         for (line, copies) in lines {
-            let Some((at, report)) = line.find(" {").filter(|_| name == ROWS).zip(report) else {
+            let Some((at, report)) = line.find(" {").zip(report) else {
                 part.line(if copies < 0 { "old" } else { "new" }, line);
                 continue;
             };
@@ -84,4 +91,19 @@ pub(super) fn compare_texts(
         }
     }
     Ok(differs)
+}
+
+/// Adds the removed and the added lines in order, with `context` unchanged lines around each change.
+fn add_unified_diff(old: &[&str], new: &[&str], context: usize, part: &mut PagePart) {
+    let operations = similar::capture_diff_slices(Algorithm::Myers, old, new);
+    for operation in similar::group_diff_ops(operations, context).concat() {
+        for change in operation.iter_changes(old, new) {
+            let label = match change.tag() {
+                ChangeTag::Delete => "old",
+                ChangeTag::Insert => "new",
+                ChangeTag::Equal => "both",
+            };
+            part.line(label, change.value());
+        }
+    }
 }

@@ -142,7 +142,12 @@ fn the_command_line_compares_and_accepts() {
     // The order of lines counts.
     let (first, rest) = story.split_once('\n').unwrap();
     folder.write("kept/story.txt", &format!("{rest}{first}\n"));
-    run("", 1, "kept/story.txt differs from this run in its order");
+    let page = run("", 1, "kept/story.txt differs from this run in its order");
+    let diff =
+        Vec::from_iter(page.lines().skip_while(|line| !line.contains("in its order")).skip(1));
+    assert_eq!(diff[0], format!("new      {first}"), "{page}");
+    assert!(diff[1].starts_with("both "), "{page}");
+    assert!(diff.contains(&format!("old      {first}").as_str()), "{page}");
     folder.write("kept/rows.txt", "");
     run("", 1, "and 80 more");
 }
