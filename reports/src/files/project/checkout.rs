@@ -1,9 +1,12 @@
 //! The files of the working directory, or of another version of it.
 
+use std::collections::BTreeSet;
 use std::hash::Hasher;
 use std::io::{BufReader, Read};
 use std::path::{Component, Path, PathBuf};
+use std::sync::Mutex;
 
+use ignore::{Walk, WalkBuilder};
 use stormglass_flink::project::content::FileContent;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::is_script;
@@ -99,28 +102,29 @@ impl Checkout {
     /// Lists the files below a folder by name. Hidden and `skipped` folders are not searched, nor
     /// links to a folder that is searched already.
     pub(crate) fn walk(&self, top: &Path, skipped: &[&str]) -> Result<Vec<String>, Diagnostic> {
-        let (mut files, mut folders) = (Vec::new(), vec![join(top, "")]);
-        let mut seen = std::collections::BTreeSet::new();
-        while let Some(folder) = folders.pop() {
-            let unreadable =
-                |error| unreadable(folder.as_ref(), &error).help("name a folder without it");
-            if !seen.insert(self.real(&folder).canonicalize().map_err(unreadable)?) {
-                continue;
+        let root = self.real(top);
+        let shown = |real: &Path| join(top, real.strip_prefix(&root).unwrap_or(real));
+        let refusal = |folder: &Path, error: &std::io::Error| {
+            unreadable(shown(folder).as_ref(), error).help("name a folder without it")
+        };
+        root.read_dir().map_err(|error| refusal(&root, &error))?;
+        let mut files = Vec::new();
+        for (count, entry) in searched_entries(&root, skipped).enumerate() {
+            match entry {
+                Ok(entry) if entry.path().is_file() => files.push(shown(entry.path())),
+                Ok(_) => {}
+                // A link that leads nowhere.
+                Err(ignore::Error::WithPath { path, .. }) if !path.exists() => {}
+                Err(error) => match (&error, error.io_error()) {
+                    (ignore::Error::WithPath { path, .. }, Some(cause)) => {
+                        return Err(refusal(path, cause));
+                    }
+                    (_, Some(cause)) => return Err(refusal(&root, cause)),
+                    // A link to a folder above it.
+                    (_, None) => {}
+                },
             }
-            let is_built = BUILD_FILES.iter().any(|file| self.real(&folder).join(file).exists());
-            let skipped = if is_built { skipped } else { &[] };
-            for entry in self.real(&folder).read_dir().map_err(unreadable)? {
-                let name = entry.map_err(unreadable)?.file_name().to_string_lossy().into_owned();
-                let path = join(&folder, &name);
-                let is_skipped = SKIPPED.iter().chain(skipped).any(|other| *other == name);
-                match self.real(&path) {
-                    _ if name.starts_with('.') || is_skipped => {}
-                    real if real.is_dir() => folders.push(path),
-                    real => files.extend(real.is_file().then_some(path)),
-                }
-            }
-            folders.sort();
-            if files.len() + seen.len() > MAX_ENTRIES {
+            if count >= MAX_ENTRIES {
                 let message = format!("this folder has more than {MAX_ENTRIES} entries");
                 let problem = Diagnostic::new(&top.display().to_string(), message);
                 return Err(problem.help("name the folder of the job"));
@@ -131,9 +135,64 @@ impl Checkout {
     }
 }
 
+/// Walks the folders below `root` that are searched, each once. `.gitignore` has no effect, because
+/// jobs need files that it typically lists: jars, samples and compiled SQL.
+fn searched_entries(root: &Path, build_folders: &[&str]) -> Walk {
+    let build_folders = Vec::from_iter(build_folders.iter().map(ToString::to_string));
+    let seen = Mutex::new(BTreeSet::from_iter(root.canonicalize()));
+    let mut builder = WalkBuilder::new(root);
+    builder.standard_filters(false).hidden(true).follow_links(true);
+    // The order decides under which name a folder is listed that links lead to.
+    builder.sort_by_file_name(|a, b| b.cmp(a));
+    builder.filter_entry(move |entry| {
+        let (path, name) = (entry.path(), entry.file_name().to_string_lossy());
+        let is_build_folder = build_folders.iter().any(|folder| *folder == name)
+            && BUILD_FILES.iter().any(|file| path.with_file_name(file).exists());
+        if is_build_folder || SKIPPED.contains(&&*name) {
+            return false;
+        }
+        if !path.is_dir() {
+            return true;
+        }
+        let real = path.canonicalize().unwrap_or_else(|_| path.into());
+        seen.lock().expect("the walk has one thread").insert(real)
+    });
+    builder.build()
+}
+
 /// Pads the numbers of a name, so that `2.sql` comes before `10.sql`.
 fn natural_key(path: &str) -> Vec<u8> {
     let runs = path.as_bytes().chunk_by(|a, b| a.is_ascii_digit() && b.is_ascii_digit());
     let zeros = |run: &[u8]| if run[0].is_ascii_digit() { 20 - run.len().min(20) } else { 0 };
     runs.flat_map(|run| [vec![b'0'; zeros(run)], run.to_vec()].concat()).collect()
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn a_walk_lists_each_searched_file_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = "pom.xml sql/10.sql sql/2.sql sql/build/a.sql target/a.sql venv/a.sql .a/a.sql";
+        for file in files.split(' ') {
+            let path = folder.path().join("job").join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
+        }
+        fs::write(folder.path().join("job/.gitignore"), "*.sql").unwrap();
+        for (target, link) in [("sql", "alias"), ("..", "sql/up"), ("gone", "broken")] {
+            symlink(target, folder.path().join("job").join(link)).unwrap();
+        }
+        let checkout = Checkout(folder.path().into());
+        assert_eq!(
+            checkout.walk(Path::new("./job"), &BUILD_FOLDERS).unwrap(),
+            ["job/pom.xml", "job/sql/2.sql", "job/sql/10.sql", "job/sql/build/a.sql"]
+        );
+        assert!(checkout.walk(Path::new("job/pom.xml"), &[]).is_err());
+        assert!(checkout.walk(Path::new("missing"), &[]).is_err());
+    }
 }
