@@ -48,7 +48,6 @@ download_for_tests() {
     PATH=$(dirname "$(python3 -c 'import sys; print(sys.executable)')"):$PATH
   fi
   python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv
-  need curl curl
   need ps procps
   need node nodejs
   need ruby ruby
@@ -59,6 +58,16 @@ download_for_tests() {
   STORMGLASS_TEST_FLINKS=$(.ci/flink)
   STORMGLASS_TEST_KAFKA=$(.ci/kafka)
   export PYTHONPATH STORMGLASS_TEST_FLINKS STORMGLASS_TEST_KAFKA
+}
+
+need_cargo_deny() {
+  need_tool cargo-deny 0.19.0
+}
+
+# Runs these checks of deny.toml.
+check_dependencies() {
+  need_cargo_deny
+  cargo deny --locked check "$@"
 }
 
 # Runs the slow tests of the profile $1 in .config/nextest.toml. Fails if there is none.

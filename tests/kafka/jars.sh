@@ -1,6 +1,6 @@
 #!/bin/bash
 # Usage: jars.sh FOLDER ARTIFACT VERSION
-# Downloads an artifact of org.apache.kafka, its dependencies and a logger from Maven Central.
+# Downloads an artifact of org.apache.kafka, its dependencies and a logger with Maven.
 set -euo pipefail
 folder=$1 artifact=$2 version=$3
 
@@ -20,5 +20,5 @@ cat > "$folder/pom.xml" <<POM
   </dependencies>
 </project>
 POM
-mvn -q -B -f "$folder/pom.xml" -DoutputDirectory=. \
+mvn -q -B --strict-checksums -f "$folder/pom.xml" -DoutputDirectory=. \
     org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies >&2

@@ -145,6 +145,7 @@ public final class GraphCapture implements PipelineExecutorFactory {
     }
 
     /** Gives the user's options to `getExecutionEnvironment`, as a cluster's client does. */
+    @SuppressWarnings("try") // It inherits `close` from Flink.
     private static final class ContextEnvironment extends StreamExecutionEnvironment {
         static void install(JsonNode options, ClassLoader loader) {
             setDefaultLocalParallelism(Chain.DEFAULT_PARALLELISM);

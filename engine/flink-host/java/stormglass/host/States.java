@@ -1,7 +1,6 @@
 package stormglass.host;
 
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -119,7 +118,9 @@ final class States {
     @SafeVarargs
     private static Set<String> union(Map<String, ?>... maps) {
         Set<String> names = new TreeSet<>();
-        Arrays.stream(maps).forEach(map -> names.addAll(map.keySet()));
+        for (Map<String, ?> map : maps) {
+            names.addAll(map.keySet());
+        }
         return names;
     }
 }

@@ -78,12 +78,12 @@ final class Views {
     static {
         add(byte[].class, bytes -> new String(bytes, StandardCharsets.ISO_8859_1));
         add(ByteBuffer.class, bytes -> StandardCharsets.ISO_8859_1.decode(bytes.duplicate()));
-        add(Class.class, Class::getName);
+        add(Class.class, type -> type.getName());
         add(Date.class, date -> Instant.ofEpochMilli(date.getTime()));
         add(Calendar.class, Calendar::toInstant);
         add(TimeZone.class, TimeZone::getID);
         add(Optional.class, optional -> optional.isPresent() ? optional.get() : null);
-        add(AtomicReference.class, AtomicReference::get);
+        add(AtomicReference.class, reference -> reference.get());
         add(AtomicBoolean.class, AtomicBoolean::get);
         add(Map.Entry.class, entry -> Arrays.asList(entry.getKey(), entry.getValue()));
         add(Random.class, random -> Unseeded.is(random) ? "(unseeded)" : random);

@@ -73,6 +73,7 @@ final class Definitions {
         return false;
     }
 
+    @SuppressWarnings("deprecation") // Only `registerCatalog` takes a catalog of our own.
     void execute(Operation operation) throws IOException {
         if (operation instanceof SetOperation set) {
             if (set.getKey().isPresent()) {
@@ -147,6 +148,7 @@ final class Definitions {
     }
 
     /** Creates the table, and returns the statement by which Flink's gateway refreshes it. */
+    @SuppressWarnings({"cast", "deprecation"}) // Flink 1.20 needs the cast and the old getter.
     Operation materialize(CreateMaterializedTableOperation operation) {
         var table = (ResolvedCatalogMaterializedTable) operation.getCatalogMaterializedTable();
         if (table.getRefreshMode() == CatalogMaterializedTable.RefreshMode.FULL) {

@@ -22,6 +22,7 @@ public final class Agent {
     /** Makes a patched method without a result return at once. */
     static final Object DONE = true;
 
+    @SuppressWarnings("deprecation") // Only the factories reach every socket of an application.
     public static void premain(String arguments, Instrumentation instrumentation) throws Exception {
         // Hooks and transformers cannot load their own classes while they run.
         Hooks.run();
