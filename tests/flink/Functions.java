@@ -13,7 +13,8 @@ public class Functions {
         }
         for (boolean isBatch : new boolean[] {false, true}) {
             for (var operator : FlinkSqlOperatorTable.instance(isBatch).getOperatorList()) {
-                if (operator instanceof SqlFunction) names.add(operator.getName().toUpperCase());
+                if (operator instanceof SqlFunction)
+                    names.add(operator.getName().toUpperCase());
             }
         }
         names.stream().filter(name -> name.matches("\\w+")).forEach(System.out::println);

@@ -30,7 +30,8 @@ public class Life {
         job.setParallelism(Integer.parseInt(options.get("tasks"))).enableCheckpointing(40_000);
         var log = new Trips.Log(Long.parseLong(options.get("start")), 10_000);
         DataStream<Long> records = job.fromSource(log, WatermarkStrategy.noWatermarks(), "read")
-                .setParallelism(1).uid("read");
+                .setParallelism(1)
+                .uid("read");
         boolean calls = options.containsKey("calls");
         if (calls) {
             int capacity = Integer.parseInt(options.get("calls"));
@@ -38,11 +39,13 @@ public class Life {
                     records.rebalance(), new Call(), 1, TimeUnit.MINUTES, capacity);
         }
         records = records.keyBy(arrival -> arrival % 2_003)
-                .map(new Trips.Work(calls ? 0 : 15_000, "delays")).uid("work");
+                .map(new Trips.Work(calls ? 0 : 15_000, "delays"))
+                .uid("work");
         if (options.containsKey("files")) {
             var folder = new Path(options.get("files"));
             records.sinkTo(FileSink.forRowFormat(folder, new SimpleStringEncoder<Long>())
-                    .withRollingPolicy(OnCheckpointRollingPolicy.build()).build());
+                    .withRollingPolicy(OnCheckpointRollingPolicy.build())
+                    .build());
         } else {
             records.sinkTo(new DiscardingSink<>());
         }

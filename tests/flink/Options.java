@@ -10,12 +10,17 @@ public class Options {
         for (String jar : jars) {
             for (var entry : Collections.list(new JarFile(jar).entries())) {
                 String name = entry.getName();
-                if (!name.matches("org/apache/flink/(?!shaded).*Options(Internal)?\\.class")) continue;
+                if (!name.matches("org/apache/flink/(?!shaded).*Options(Internal)?\\.class"))
+                    continue;
                 try {
-                    for (var field : Class.forName(name.replace(".class", "").replace('/', '.')).getFields()) {
-                        if (Modifier.isStatic(field.getModifiers()) && field.trySetAccessible()
-                                && field.get(null) instanceof ConfigOption<?> option && option.key().contains(".")) {
-                            var names = options.computeIfAbsent(option.key(), key -> new LinkedHashSet<>(List.of(key)));
+                    for (var field : Class.forName(name.replace(".class", "").replace('/', '.'))
+                            .getFields()) {
+                        if (Modifier.isStatic(field.getModifiers())
+                                && field.trySetAccessible()
+                                && field.get(null) instanceof ConfigOption<?> option
+                                && option.key().contains(".")) {
+                            var names = options.computeIfAbsent(
+                                    option.key(), key -> new LinkedHashSet<>(List.of(key)));
                             option.fallbackKeys().forEach(old -> names.add(old.getKey()));
                         }
                     }

@@ -13,13 +13,15 @@ public class QueryTimer {
         var options = new Configuration();
         options.setString("parallelism.default", "1");
         options.setString("execution.checkpointing.interval", "2s");
-        options.setString("execution.checkpointing.dir", Path.of("checkpoints").toUri().toString());
+        options.setString(
+                "execution.checkpointing.dir", Path.of("checkpoints").toUri().toString());
         var requests = new Scanner(System.in);
         while (requests.hasNext()) {
             double start = cpuSeconds();
             var tables = TableEnvironment.create(options);
             String file = " WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '%s')";
-            tables.executeSql(arguments[0] + file.formatted(Path.of(requests.next()).toUri()));
+            tables.executeSql(
+                    arguments[0] + file.formatted(Path.of(requests.next()).toUri()));
             var sink = TableDescriptor.forConnector("blackhole").build();
             tables.sqlQuery(requests.nextLine()).executeInsert(sink).await();
             System.out.println(cpuSeconds() - start);

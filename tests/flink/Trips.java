@@ -29,27 +29,46 @@ public class Trips {
             return new SourceReader<Long, NumberSequenceSplit>() {
                 volatile long next = -1;
 
-                long arrival() { return start + next % SPLIT * gap + next / SPLIT; }
-                long pending() { return next < 0 ? 0 : Math.max(0, System.currentTimeMillis() * 1000 - arrival()) / gap; }
+                long arrival() {
+                    return start + next % SPLIT * gap + next / SPLIT;
+                }
+
+                long pending() {
+                    return next < 0
+                            ? 0
+                            : Math.max(0, System.currentTimeMillis() * 1000 - arrival()) / gap;
+                }
 
                 public void start() {
                     context.metricGroup().setPendingRecordsGauge(this::pending);
                     if (next < 0) context.sendSplitRequest();
                 }
+
                 public InputStatus pollNext(ReaderOutput<Long> output) {
                     if (pending() == 0) return InputStatus.NOTHING_AVAILABLE;
                     output.collect(arrival());
                     next++;
                     return InputStatus.MORE_AVAILABLE;
                 }
+
                 public CompletableFuture<Void> isAvailable() {
-                    return new CompletableFuture<Void>().completeOnTimeout(null, 20, TimeUnit.MILLISECONDS);
+                    return new CompletableFuture<Void>()
+                            .completeOnTimeout(null, 20, TimeUnit.MILLISECONDS);
                 }
+
                 public List<NumberSequenceSplit> snapshotState(long checkpoint) {
-                    return next < 0 ? List.of() : List.of(new NumberSequenceSplit("" + next / SPLIT, next, next | SPLIT - 1));
+                    return next < 0
+                            ? List.of()
+                            : List.of(new NumberSequenceSplit(
+                                    "" + next / SPLIT, next, next | SPLIT - 1));
                 }
-                public void addSplits(List<NumberSequenceSplit> splits) { next = splits.get(0).from(); }
+
+                public void addSplits(List<NumberSequenceSplit> splits) {
+                    next = splits.get(0).from();
+                }
+
                 public void notifyNoMoreSplits() {}
+
                 public void close() {}
             };
         }
@@ -61,7 +80,10 @@ public class Trips {
         final String file;
         long owed, logged, delay;
 
-        Work(long micros, String file) { this.micros = micros; this.file = file; }
+        Work(long micros, String file) {
+            this.micros = micros;
+            this.file = file;
+        }
 
         public Long map(Long arrival) throws Exception {
             if ((owed += micros) > 5_000) {
@@ -70,11 +92,14 @@ public class Trips {
                 owed -= (System.nanoTime() - before) / 1000;
             }
             if (file == null) return arrival;
-            getRuntimeContext().getState(new ValueStateDescriptor<>("trip", byte[].class)).update(new byte[2_000]);
+            getRuntimeContext()
+                    .getState(new ValueStateDescriptor<>("trip", byte[].class))
+                    .update(new byte[2_000]);
             long now = System.currentTimeMillis();
             delay = Math.max(delay, now - arrival / 1000);
             if (now - logged >= 100) {
-                Files.writeString(Path.of(file), now + " " + delay + "\n", StandardOpenOption.APPEND);
+                Files.writeString(
+                        Path.of(file), now + " " + delay + "\n", StandardOpenOption.APPEND);
                 logged = now;
                 delay = 0;
             }
@@ -84,13 +109,22 @@ public class Trips {
 
     /** Arguments: REST port, checkpoint interval in seconds, file for the delays. */
     public static void main(String[] arguments) throws Exception {
-        var job = StreamExecutionEnvironment.createRemoteEnvironment("localhost", Integer.parseInt(arguments[0]));
-        job.setParallelism(TASKS).enableCheckpointing(1000 * Long.parseLong(arguments[1]))
-                .fromSource(new Log(System.currentTimeMillis(), GAP_MICROS),
-                        WatermarkStrategy.noWatermarks(), "trips")
-                .filter(arrival -> arrival % 5 < 3).name("ended")
-                .rebalance().map(new Work(700, null)).name("route")
-                .keyBy(arrival -> arrival % 20_011).map(new Work(1_700, arguments[2])).name("fare")
+        var job = StreamExecutionEnvironment.createRemoteEnvironment(
+                "localhost", Integer.parseInt(arguments[0]));
+        job.setParallelism(TASKS)
+                .enableCheckpointing(1000 * Long.parseLong(arguments[1]))
+                .fromSource(
+                        new Log(System.currentTimeMillis(), GAP_MICROS),
+                        WatermarkStrategy.noWatermarks(),
+                        "trips")
+                .filter(arrival -> arrival % 5 < 3)
+                .name("ended")
+                .rebalance()
+                .map(new Work(700, null))
+                .name("route")
+                .keyBy(arrival -> arrival % 20_011)
+                .map(new Work(1_700, arguments[2]))
+                .name("fare")
                 .sinkTo(new DiscardingSink<>());
         job.executeAsync("trips");
     }

@@ -17,6 +17,7 @@ import org.apache.kafka.common.serialization.*;
 public class Dialogues {
     /** Maximum duration of any step. */
     static final Duration TIMEOUT = Duration.ofSeconds(40);
+
     static final Map<String, Dialogue> DIALOGUES = new LinkedHashMap<>();
     static String address;
     static Admin admin;
@@ -214,8 +215,16 @@ public class Dialogues {
 
     Consumer<String, String> consumer(Object... pairs) {
         var settings = settings(
-                "group.id", name, "auto.offset.reset", "earliest", "enable.auto.commit", false,
-                "session.timeout.ms", 10_000, "heartbeat.interval.ms", 500);
+                "group.id",
+                name,
+                "auto.offset.reset",
+                "earliest",
+                "enable.auto.commit",
+                false,
+                "session.timeout.ms",
+                10_000,
+                "heartbeat.interval.ms",
+                500);
         settings.putAll(settings(pairs));
         return new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
     }
@@ -251,7 +260,8 @@ public class Dialogues {
 
     /** Waits until no transaction is open in the first partition. */
     void awaitMarkers() throws Exception {
-        try (var stable = consumer("isolation.level", "read_committed"); var latest = consumer()) {
+        try (var stable = consumer("isolation.level", "read_committed");
+                var latest = consumer()) {
             waitUntil(() -> end(stable) == end(latest));
         }
         // The coordinator completes the transaction after it has written the markers.
@@ -469,10 +479,14 @@ public class Dialogues {
             sayOffsetForTime(time);
         }
         var latest = admin.listOffsets(Map.of(partition, OffsetSpec.maxTimestamp()));
-        say("offset of the maximum time", latest.partitionResult(partition).get().offset());
+        say(
+                "offset of the maximum time",
+                latest.partitionResult(partition).get().offset());
         for (long offset : List.of(2, 9)) {
             var deletion = Map.of(partition, RecordsToDelete.beforeOffset(offset));
-            attempt("delete before " + offset, () -> admin.deleteRecords(deletion).all().get());
+            attempt(
+                    "delete before " + offset,
+                    () -> admin.deleteRecords(deletion).all().get());
         }
         sayOffsetForTime(0);
         sayOffsetForTime(3000);
@@ -519,7 +533,9 @@ public class Dialogues {
         awaitPartitions(1, List.of(member));
         member.consumer.commitSync(at(1));
         attempt("offsets", () -> admin.listConsumerGroupOffsets(name).all().get());
-        attempt("describe", () -> admin.describeConsumerGroups(List.of(name)).all().get());
+        attempt(
+                "describe",
+                () -> admin.describeConsumerGroups(List.of(name)).all().get());
         attempt("delete", () -> admin.deleteConsumerGroups(List.of(name)).all().get());
     }
 }

@@ -42,8 +42,11 @@ public class Copy {
     static void copy(List<String> ways) throws Exception {
         boolean isPlain = ways.contains("plain");
         var consumer = consumer(ways);
-        Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", "localhost:9092",
-                "enable.idempotence", !ways.contains("no-idempotence")));
+        Map<String, Object> settings = new HashMap<>(Map.of(
+                "bootstrap.servers",
+                "localhost:9092",
+                "enable.idempotence",
+                !ways.contains("no-idempotence")));
         if (!isPlain) {
             settings.put("transactional.id", "copy-" + UUID.randomUUID());
             settings.put("transaction.timeout.ms", 10_000);
@@ -76,8 +79,8 @@ public class Copy {
                     work.add(producer.send(row(record, ways.contains("slow") ? 250 : 0)));
                 }
                 long next = record.offset() + (ways.contains("last-offset") ? 0 : 1);
-                offsets.put(new TopicPartition("in", record.partition()),
-                        new OffsetAndMetadata(next));
+                offsets.put(
+                        new TopicPartition("in", record.partition()), new OffsetAndMetadata(next));
             }
             if (ways.contains("auto-commit")) {
                 continue;
@@ -99,14 +102,24 @@ public class Copy {
     }
 
     static KafkaConsumer<String, String> consumer(List<String> ways) {
-        var consumer = new KafkaConsumer<>(Map.<String, Object>of(
-                "bootstrap.servers", "localhost:9092", "group.id", "copy",
-                "enable.auto.commit", ways.contains("auto-commit"),
-                "auto.offset.reset", "earliest", "isolation.level", "read_committed",
-                "max.poll.interval.ms",
-                ways.contains("slow") || ways.contains("cold") ? 3_000 : 300_000,
-                "max.poll.records", ways.contains("small-polls") ? 4 : 500),
-                new StringDeserializer(), new StringDeserializer());
+        var consumer = new KafkaConsumer<>(
+                Map.<String, Object>of(
+                        "bootstrap.servers",
+                        "localhost:9092",
+                        "group.id",
+                        "copy",
+                        "enable.auto.commit",
+                        ways.contains("auto-commit"),
+                        "auto.offset.reset",
+                        "earliest",
+                        "isolation.level",
+                        "read_committed",
+                        "max.poll.interval.ms",
+                        ways.contains("slow") || ways.contains("cold") ? 3_000 : 300_000,
+                        "max.poll.records",
+                        ways.contains("small-polls") ? 4 : 500),
+                new StringDeserializer(),
+                new StringDeserializer());
         consumer.subscribe(List.of("in"));
         return consumer;
     }
@@ -127,7 +140,9 @@ public class Copy {
             Thread.sleep(millis);
         }
         String row = "{\"value\": \"%s\", \"at\": \"%s\", \"id\": \"%s\"}";
-        return new ProducerRecord<>("out", record.key(),
+        return new ProducerRecord<>(
+                "out",
+                record.key(),
                 row.formatted(record.value(), Instant.now(), UUID.randomUUID()));
     }
 }

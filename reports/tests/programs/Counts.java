@@ -24,22 +24,37 @@ public class Counts {
         KStream<String, String> input = builder.stream("in");
         KStream<String, String> byValue = input.selectKey((k, v) -> v);
         if (way.equals("table")) {
-            byValue.groupByKey().count().toStream().mapValues(count -> "" + count).to("out");
+            byValue.groupByKey()
+                    .count()
+                    .toStream()
+                    .mapValues(count -> "" + count)
+                    .to("out");
         } else if (way.equals("list")) {
             input.map((k, v) -> KeyValue.pair(v, k))
-                    .groupByKey().reduce(String::concat).toStream().to("out");
+                    .groupByKey()
+                    .reduce(String::concat)
+                    .toStream()
+                    .to("out");
         } else {
             var store = Stores.keyValueStoreBuilder(
                     Stores.persistentKeyValueStore("counts"), Serdes.String(), Serdes.Long());
             builder.addStateStore(way.equals("unlogged") ? store.withLoggingDisabled() : store);
             (way.equals("unshuffled") ? byValue : byValue.repartition())
-                    .process(() -> new Counter(way.equals("field")), "counts").to("out");
+                    .process(() -> new Counter(way.equals("field")), "counts")
+                    .to("out");
         }
         Properties settings = new Properties();
-        settings.putAll(Map.of("application.id", "counts", "bootstrap.servers", "kafka:29092",
-                "processing.guarantee", "exactly_once_v2",
-                "default.key.serde", Serdes.StringSerde.class,
-                "default.value.serde", Serdes.StringSerde.class));
+        settings.putAll(Map.of(
+                "application.id",
+                "counts",
+                "bootstrap.servers",
+                "kafka:29092",
+                "processing.guarantee",
+                "exactly_once_v2",
+                "default.key.serde",
+                Serdes.StringSerde.class,
+                "default.value.serde",
+                Serdes.StringSerde.class));
         KafkaStreams streams = new KafkaStreams(builder.build(), settings);
         Runtime.getRuntime().addShutdownHook(new Thread(streams::close));
         streams.start();

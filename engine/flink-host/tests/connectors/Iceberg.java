@@ -20,14 +20,18 @@ public class Iceberg {
     public static void main(String[] arguments) throws Exception {
         var schema = new Schema(Types.NestedField.required(1, "n", Types.LongType.get()));
         var name = TableIdentifier.of("shop", "log");
-        var catalog = CatalogLoader.rest("lake", new Configuration(),
+        var catalog = CatalogLoader.rest(
+                "lake",
+                new Configuration(),
                 Map.of("uri", "http://catalog:8181", "warehouse", "s3://shop/warehouse"));
         catalog.loadCatalog().createTable(name, schema);
 
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
         flink.enableCheckpointing(1_000);
-        var rows = flink.fromSequence(1, 120).map(number -> (RowData) GenericRowData.of(number),
-                InternalTypeInfo.of(FlinkSchemaUtil.convert(schema)));
+        var rows = flink.fromSequence(1, 120)
+                .map(
+                        number -> (RowData) GenericRowData.of(number),
+                        InternalTypeInfo.of(FlinkSchemaUtil.convert(schema)));
         TableLoader table = TableLoader.fromCatalog(catalog, name);
         if (arguments[0].equals("FlinkSink")) {
             FlinkSink.forRowData(rows).tableLoader(table).append();

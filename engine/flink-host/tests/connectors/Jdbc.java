@@ -22,7 +22,9 @@ public class Jdbc {
     private static JdbcSinkBuilder<Long> sink(String sql) {
         return JdbcSink.<Long>builder()
                 .withExecutionOptions(JdbcExecutionOptions.builder()
-                        .withBatchIntervalMs(300).withMaxRetries(0).build())
+                        .withBatchIntervalMs(300)
+                        .withMaxRetries(0)
+                        .build())
                 .withQueryStatement(sql, (statement, number) -> {
                     statement.setLong(1, number % 10);
                     statement.setLong(2, number);
@@ -34,11 +36,15 @@ public class Jdbc {
     }
 
     private static JdbcSink<Long> plain(String url, String sql) {
-        return sink(sql).buildAtLeastOnce(new JdbcConnectionOptionsBuilder().withUrl(url).build());
+        return sink(sql)
+                .buildAtLeastOnce(
+                        new JdbcConnectionOptionsBuilder().withUrl(url).build());
     }
 
     private static JdbcSink<Long> xa(String table) {
-        var options = JdbcExactlyOnceOptions.builder().withTransactionPerConnection(true).build();
+        var options = JdbcExactlyOnceOptions.builder()
+                .withTransactionPerConnection(true)
+                .build();
         return sink("INSERT INTO " + table + " (id, n) VALUES (?, ?)")
                 .buildExactlyOnce(options, () -> {
                     PGXADataSource source = new PGXADataSource();
@@ -75,26 +81,34 @@ public class Jdbc {
         if (arguments[0].equals("stamped")) {
             numbers = numbers.keyBy(number -> number % 10).process(new RepeatsAfterPause());
         }
-        numbers.sinkTo(switch (arguments[0]) {
-            case "upsert" -> plain(UPSERT + "excluded.n");
-            case "newer", "two-dialects" ->
-                plain(UPSERT + "excluded.n WHERE excluded.n > counts.n");
-            case "stamped" -> plain(UPSERT + "excluded.n, at = now()");
-            case "adds" -> plain(UPSERT + "counts.n + excluded.n");
-            case "drawn" ->
-                sink("INSERT INTO drawn (id, n) VALUES (?, ?) ON CONFLICT (n) DO NOTHING")
-                        .withExecutionOptions(
-                                JdbcExecutionOptions.builder().withMaxRetries(0).build())
-                        .buildAtLeastOnce(new JdbcConnectionOptionsBuilder().withUrl(URL).build());
-            case "dialect" -> plain(UPSERT + "excluded.n RETURNING id");
-            default -> xa("log");
-        }).name("out");
+        numbers.sinkTo(
+                        switch (arguments[0]) {
+                            case "upsert" -> plain(UPSERT + "excluded.n");
+                            case "newer", "two-dialects" ->
+                                plain(UPSERT + "excluded.n WHERE excluded.n > counts.n");
+                            case "stamped" -> plain(UPSERT + "excluded.n, at = now()");
+                            case "adds" -> plain(UPSERT + "counts.n + excluded.n");
+                            case "drawn" ->
+                                sink("INSERT INTO drawn (id, n) VALUES (?, ?) ON CONFLICT (n) DO NOTHING")
+                                        .withExecutionOptions(JdbcExecutionOptions.builder()
+                                                .withMaxRetries(0)
+                                                .build())
+                                        .buildAtLeastOnce(new JdbcConnectionOptionsBuilder()
+                                                .withUrl(URL)
+                                                .build());
+                            case "dialect" -> plain(UPSERT + "excluded.n RETURNING id");
+                            default -> xa("log");
+                        })
+                .name("out");
         if (arguments[0].equals("two-xa")) {
             numbers.sinkTo(xa("second_log")).name("second");
         }
         if (arguments[0].equals("two-dialects")) {
-            numbers.sinkTo(plain("jdbc:mysql://other/shop", "INSERT INTO maxima VALUES (?, ?)"
-                    + " ON DUPLICATE KEY UPDATE n = GREATEST(n, VALUES(n))")).name("second");
+            numbers.sinkTo(plain(
+                            "jdbc:mysql://other/shop",
+                            "INSERT INTO maxima VALUES (?, ?)"
+                                    + " ON DUPLICATE KEY UPDATE n = GREATEST(n, VALUES(n))"))
+                    .name("second");
         }
         flink.execute();
     }

@@ -18,8 +18,10 @@ public class Ledger {
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
         flink.enableCheckpointing(1_000);
         var payments = KafkaSource.<Payment>builder()
-                .setBootstrapServers("kafka:9092").setTopics("payments")
-                .setValueOnlyDeserializer(new JsonDeserializationSchema<>(Payment.class)).build();
+                .setBootstrapServers("kafka:9092")
+                .setTopics("payments")
+                .setValueOnlyDeserializer(new JsonDeserializationSchema<>(Payment.class))
+                .build();
         var database = new JdbcConnectionOptionsBuilder().withUrl("jdbc:postgresql://db/bank");
         var ledger = JdbcSink.<Payment>builder()
                 .withQueryStatement("INSERT INTO ledger VALUES (?, ?)", (statement, payment) -> {
@@ -28,7 +30,8 @@ public class Ledger {
                 })
                 .buildAtLeastOnce(database.build());
         flink.fromSource(payments, WatermarkStrategy.noWatermarks(), "payments")
-                .sinkTo(ledger).name("ledger");
+                .sinkTo(ledger)
+                .name("ledger");
         flink.execute();
     }
 }

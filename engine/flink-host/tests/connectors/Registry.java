@@ -7,7 +7,8 @@ import org.apache.flink.table.api.TableEnvironment;
 public class Registry {
     public static void main(String[] arguments) {
         var flink = TableEnvironment.create(EnvironmentSettings.inStreamingMode());
-        flink.executeSql("""
+        flink.executeSql(
+                """
                 CREATE TABLE orders (id BIGINT, item STRING) WITH (
                   'connector' = 'kafka', 'topic' = 'orders', 'properties.group.id' = 'copy',
                   'properties.bootstrap.servers' = 'kafka:9092',

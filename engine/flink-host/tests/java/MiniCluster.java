@@ -91,6 +91,7 @@ public final class MiniCluster {
     private final AtomicLong taken = new AtomicLong();
     /** Number of the row at which the job fails; 0 in the run that is compared. */
     private volatile long failsAt;
+
     private StreamGraph graph;
 
     private MiniCluster(JsonNode job) throws IOException {
@@ -134,7 +135,9 @@ public final class MiniCluster {
         for (JobSource source : connectors.sources.values()) {
             ObjectNode entry = job.withArray("sources").addObject().put("name", source.name());
             if (source.topics().isEmpty()) {
-                entry.put("is_real", !source.isTruncated() && !job.path("replays_all").asBoolean());
+                entry.put(
+                        "is_real",
+                        !source.isTruncated() && !job.path("replays_all").asBoolean());
                 entry.put("tape", InstantiationUtil.serializeObject(Tape.RECORDINGS.get(tape++)));
             }
         }
@@ -146,8 +149,9 @@ public final class MiniCluster {
         startCluster();
         ClassLoader loader = new URLClassLoader(jars.toArray(URL[]::new));
         callMain(loader);
-        List<StreamNode> sources =
-                Nodes.inOrder(graph).stream().filter(node -> node.getInEdges().isEmpty()).toList();
+        List<StreamNode> sources = Nodes.inOrder(graph).stream()
+                .filter(node -> node.getInEdges().isEmpty())
+                .toList();
         for (int index = 0; index < sources.size(); index++) {
             replay(sources.get(index), job.get("sources").get(index));
         }
@@ -175,9 +179,14 @@ public final class MiniCluster {
             cluster = new org.apache.flink.runtime.minicluster.MiniCluster(
                     new MiniClusterConfiguration.Builder()
                             .setConfiguration(Configuration.fromMap(Map.of(
-                                    "rest.bind-port", "0", "rest.bind-address", "127.0.0.1",
-                                    "taskmanager.memory.managed.size", 128 * SLOTS + "m",
-                                    "classloader.check-leaked-classloader", "false")))
+                                    "rest.bind-port",
+                                    "0",
+                                    "rest.bind-address",
+                                    "127.0.0.1",
+                                    "taskmanager.memory.managed.size",
+                                    128 * SLOTS + "m",
+                                    "classloader.check-leaked-classloader",
+                                    "false")))
                             .setCommonBindAddress("127.0.0.1")
                             .setNumSlotsPerTaskManager(SLOTS)
                             .build());
@@ -200,11 +209,12 @@ public final class MiniCluster {
         graph.getStreamNodes()
                 .forEach(node -> node.getOutEdges().forEach(edge -> edge.setBufferTimeout(100)));
         boolean usesRocksDb = job.path("backend").asText().equals("rocksdb");
-        graph.getJobConfiguration().addAll(Configuration.fromMap(Map.of(
-                "state.backend.type", usesRocksDb ? "rocksdb" : "hashmap",
-                "restart-strategy.type", "fixed-delay",
-                "restart-strategy.fixed-delay.attempts", "1",
-                "restart-strategy.fixed-delay.delay", "0s")));
+        graph.getJobConfiguration()
+                .addAll(Configuration.fromMap(Map.of(
+                        "state.backend.type", usesRocksDb ? "rocksdb" : "hashmap",
+                        "restart-strategy.type", "fixed-delay",
+                        "restart-strategy.fixed-delay.attempts", "1",
+                        "restart-strategy.fixed-delay.delay", "0s")));
         graph.getCheckpointConfig().setCheckpointInterval(1000);
     }
 
@@ -236,7 +246,8 @@ public final class MiniCluster {
         }
         String name = source.get("name").asText();
         List<String> topics = new SourceNode(graph, node, name, new ArrayList<>())
-                .replace(new Connectors.Spec(0, List.of(name), true)).topics();
+                .replace(new Connectors.Spec(0, List.of(name), true))
+                .topics();
         SourceFeed feed = (SourceFeed) Nodes.operator(node);
         Decoder decoder = feed.decoder;
         int first = partitions.size();
@@ -262,7 +273,9 @@ public final class MiniCluster {
             for (int line = partition; line < lines.size(); line += count) {
                 byte[] value = lines.get(line).getBytes(StandardCharsets.UTF_8);
                 long timestamp = job.has("timestamp")
-                        ? JSON.readTree(value).path(job.get("timestamp").asText()).asLong()
+                        ? JSON.readTree(value)
+                                .path(job.get("timestamp").asText())
+                                .asLong()
                         : FIRST_TIMESTAMP + line;
                 records.add(new SourceRecord(
                         topic, partition, records.size(), timestamp, null, value, List.of()));
@@ -308,8 +321,10 @@ public final class MiniCluster {
     /** Stands around the factory of a sink's writer, and then around the writer. */
     private record Tap(int sink, Object target) implements InvocationHandler, Serializable {
         Object proxy() {
-            return Proxy.newProxyInstance(Contexts.loader(),
-                    ClassUtils.getAllInterfaces(target.getClass()).toArray(Class<?>[]::new), this);
+            return Proxy.newProxyInstance(
+                    Contexts.loader(),
+                    ClassUtils.getAllInterfaces(target.getClass()).toArray(Class<?>[]::new),
+                    this);
         }
 
         @Override
@@ -381,7 +396,7 @@ public final class MiniCluster {
                 switch (method) {
                     case "addSplitsBack" -> waiting.addAll((List<Position>) arguments[0]);
                     case "addReader" -> assign(waiting, (int) arguments[0], context);
-                    default -> { }
+                    default -> {}
                 }
                 return method.equals("snapshotState") ? new Position(0, 0) : null;
             });
@@ -414,9 +429,10 @@ public final class MiniCluster {
                 case "notifyNoMoreSplits" -> assigned.complete(null);
                 case "isAvailable" -> assigned;
                 case "snapshotState" -> List.copyOf(splits);
-                case "pollNext" -> assigned.isDone()
-                        ? poll(splits, (ReaderOutput<Object>) arguments[0])
-                        : InputStatus.NOTHING_AVAILABLE;
+                case "pollNext" ->
+                    assigned.isDone()
+                            ? poll(splits, (ReaderOutput<Object>) arguments[0])
+                            : InputStatus.NOTHING_AVAILABLE;
                 default -> null;
             });
         }
@@ -429,7 +445,8 @@ public final class MiniCluster {
             Position next = splits.remove(0);
             output.createOutputForSplit(next.splitId());
             decoder.decode(next.record(), output);
-            boolean isLast = next.offset + 1 == current.partitions.get(next.partition).size();
+            boolean isLast =
+                    next.offset + 1 == current.partitions.get(next.partition).size();
             if (isLast || decoder.hasOwnSplits()) {
                 output.releaseOutputForSplit(next.splitId());
             }

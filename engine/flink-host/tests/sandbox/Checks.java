@@ -28,12 +28,16 @@ public final class Checks {
         clockAndRandomness();
         guard(Path.of(arguments[0]));
         files();
-        expect(run("texts", 1).text, "[{\"next\":\"(cycle)\",\"counts\":{\"b\":2,\"q\":1}},"
-                + "[\"RED\",\"NaN\"],[\"1970-01-01T00:00:00Z\",null],{\"a\":[1]}]");
+        expect(
+                run("texts", 1).text,
+                "[{\"next\":\"(cycle)\",\"counts\":{\"b\":2,\"q\":1}},"
+                        + "[\"RED\",\"NaN\"],[\"1970-01-01T00:00:00Z\",null],{\"a\":[1]}]");
         expect(run("alterations", 1).text, "[null,\"the transient field Cached.sum is 3 and");
-        expect(run("keys", 1).text, "[\"`color` is the enum Color\",null,\"`f1` is the array "
-                + "int[]\",\"`colors.element` is the enum Color\",\"`f0` is a Node without "
-                + "hashCode\",null]");
+        expect(
+                run("keys", 1).text,
+                "[\"`color` is the enum Color\",null,\"`f1` is the array "
+                        + "int[]\",\"`colors.element` is the enum Color\",\"`f0` is a Node without "
+                        + "hashCode\",null]");
         expect(run("orders", 1).text, "[81009,\"[d, c, b, a]\",\"[a, b]\"]");
         expect(run("blame", 1).text, "[false,false,true,true]");
         Runtime.getRuntime().halt(failures);
@@ -68,17 +72,33 @@ public final class Checks {
         Outcome drawn = run("draws", 1);
         expect(drawn.influences, "[CLOCK, RANDOM]");
         expect(run("draws", 1).text, drawn.text);
-        expect(Collections.disjoint(List.of(drawn.text.split(",")),
-                List.of(run("draws", 2).text.split(","))), "true");
+        expect(
+                Collections.disjoint(
+                        List.of(drawn.text.split(",")),
+                        List.of(run("draws", 2).text.split(","))),
+                "true");
     }
 
     private static void guard(Path outside) throws Exception {
-        Map.of("connect", "`--replace out`, or allow it with `--allow-access 127.0.0.1:9`",
-                "post", "`--allow-access example.invalid:80`",
-                "send", "sends a datagram to localhost:9 at Probes.send",
-                "listen", "listens on", "spawn", "starts the program `true`",
-                "exit", "System.exit(3)", "fork", "ForkJoinPool",
-                "delay", "delayed executor", "netty", "no native transport")
+        Map.of(
+                        "connect",
+                        "`--replace out`, or allow it with `--allow-access 127.0.0.1:9`",
+                        "post",
+                        "`--allow-access example.invalid:80`",
+                        "send",
+                        "sends a datagram to localhost:9 at Probes.send",
+                        "listen",
+                        "listens on",
+                        "spawn",
+                        "starts the program `true`",
+                        "exit",
+                        "System.exit(3)",
+                        "fork",
+                        "ForkJoinPool",
+                        "delay",
+                        "delayed executor",
+                        "netty",
+                        "no native transport")
                 .forEach((probe, message) -> expect(run(probe, 1).text, message));
         for (String probe : List.of("stream", "channel", "delete", "move", "link")) {
             expect(run(probe, 1).text, "`--allow-access " + outside.toRealPath() + "`");

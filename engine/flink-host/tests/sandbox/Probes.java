@@ -52,11 +52,27 @@ import stormglass.sandbox.Texts;
 
 /** The code of a job, for Checks. */
 public final class Probes {
-    static class Constants { static final Instant START = Instant.ofEpochMilli(1); }
-    static class Variable { static int count; }
-    static class FinalArray { static final int[] COUNT = {0}; }
-    static class FinalList { static final List<String> SEEN = new ArrayList<>(); }
-    static class Effect { static { System.setProperty("loaded", "yes"); } }
+    static class Constants {
+        static final Instant START = Instant.ofEpochMilli(1);
+    }
+
+    static class Variable {
+        static int count;
+    }
+
+    static class FinalArray {
+        static final int[] COUNT = {0};
+    }
+
+    static class FinalList {
+        static final List<String> SEEN = new ArrayList<>();
+    }
+
+    static class Effect {
+        static {
+            System.setProperty("loaded", "yes");
+        }
+    }
 
     private static final List<String> NAMES = new ArrayList<>();
     private static int limit;
@@ -65,7 +81,9 @@ public final class Probes {
         static final UUID ID = UUID.randomUUID();
     }
 
-    public enum Color { RED }
+    public enum Color {
+        RED
+    }
 
     public record WithEnum(String name, Color color) {}
 
@@ -117,14 +135,19 @@ public final class Probes {
         Counter counter = new Counter();
         counter.map(1);
         return Fields.ofOperator(new StreamMap<>(counter)).stream()
-                .map(field -> field.name() + "=" + field.text()).toList();
+                .map(field -> field.name() + "=" + field.text())
+                .toList();
     }
 
     public static Object clocks() throws Exception {
         SerializableSupplier<Long> reference = System::currentTimeMillis;
-        return new TreeSet<>(List.of(System.nanoTime() / 1_000_000, new Date().getTime(),
-                InstantiationUtil.clone(reference).get(), Clock.systemUTC().millis(),
-                ZonedDateTime.now().toInstant().toEpochMilli(), Instant.now().toEpochMilli(),
+        return new TreeSet<>(List.of(
+                System.nanoTime() / 1_000_000,
+                new Date().getTime(),
+                InstantiationUtil.clone(reference).get(),
+                Clock.systemUTC().millis(),
+                ZonedDateTime.now().toInstant().toEpochMilli(),
+                Instant.now().toEpochMilli(),
                 Calendar.getInstance().getTimeInMillis()));
     }
 
@@ -143,16 +166,21 @@ public final class Probes {
     public static Object draws() throws Exception {
         List<String> letters = Arrays.asList("abcdefghijk".split(""));
         Collections.shuffle(letters);
-        return List.of(UUID.randomUUID(), Math.random(),
+        return List.of(
+                UUID.randomUUID(),
+                Math.random(),
                 InstantiationUtil.clone(new Random()).nextLong(),
-                ThreadLocalRandom.current().nextGaussian(), ThreadLocalRandom.current().nextInt(),
-                new SecureRandom().nextInt(), new SplittableRandom().nextLong(),
-                new Random(System.nanoTime()).nextInt(), String.join("", letters));
+                ThreadLocalRandom.current().nextGaussian(),
+                ThreadLocalRandom.current().nextInt(),
+                new SecureRandom().nextInt(),
+                new SplittableRandom().nextLong(),
+                new Random(System.nanoTime()).nextInt(),
+                String.join("", letters));
     }
 
     public static Object orders() throws Exception {
-        return List.of(Color.RED.hashCode(), "" + Set.of("a", "b", "c", "d"),
-                "" + Set.of("a", "b"));
+        return List.of(
+                Color.RED.hashCode(), "" + Set.of("a", "b", "c", "d"), "" + Set.of("a", "b"));
     }
 
     public static void connect() throws Exception {
@@ -200,8 +228,10 @@ public final class Probes {
             }
         };
         List<Boolean> isOfHost = new ArrayList<>();
-        for (AutoCloseable failing : List.<AutoCloseable>of(unprintable::toString,
-                () -> Thread.sleep(-1), () -> Texts.show(unprintable),
+        for (AutoCloseable failing : List.<AutoCloseable>of(
+                unprintable::toString,
+                () -> Thread.sleep(-1),
+                () -> Texts.show(unprintable),
                 () -> Sandbox.userFrame(null))) {
             try {
                 failing.close();
@@ -234,7 +264,10 @@ public final class Probes {
     }
 
     public static Object texts() throws Exception {
-        return List.of(new Node(), Tuple2.of(Color.RED, Double.NaN), Row.of(Instant.EPOCH, null),
+        return List.of(
+                new Node(),
+                Tuple2.of(Color.RED, Double.NaN),
+                Row.of(Instant.EPOCH, null),
                 new ObjectMapper().readTree("{\"a\": [1]}"));
     }
 
@@ -243,13 +276,17 @@ public final class Probes {
         Cached filled = new Cached();
         filled.sum = 3;
         return Stream.of(new Cached(), filled)
-                .map(value -> Fields.alteration(value, serializer)).toList();
+                .map(value -> Fields.alteration(value, serializer))
+                .toList();
     }
 
     public static Object keys() throws Exception {
-        return Stream.of(TypeInformation.of(WithEnum.class), TypeInformation.of(ByName.class),
+        return Stream.of(
+                        TypeInformation.of(WithEnum.class),
+                        TypeInformation.of(ByName.class),
                         Types.TUPLE(Types.STRING, Types.PRIMITIVE_ARRAY(Types.INT)),
-                        Types.GENERIC(Palette.class), Types.TUPLE(Types.GENERIC(Node.class)),
+                        Types.GENERIC(Palette.class),
+                        Types.TUPLE(Types.GENERIC(Node.class)),
                         Types.TUPLE(Types.STRING, Types.BIG_DEC))
                 .map(type -> Keys.unstablePart(serializer(type)))
                 .map(text -> text == null ? null : text.replaceAll(".* part |, whose.*", ""))

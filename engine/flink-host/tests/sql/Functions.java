@@ -1,5 +1,3 @@
-
-
 import java.util.concurrent.CompletableFuture;
 import org.apache.flink.table.functions.AggregateFunction;
 import org.apache.flink.table.functions.AsyncScalarFunction;

@@ -13,7 +13,8 @@ import org.apache.storm.tuple.Values;
 public class Batches implements IBatchSpout {
     public static void main(String[] arguments) throws Exception {
         TridentTopology trident = new TridentTopology();
-        trident.newStream("words", new Batches()).groupBy(new Fields("word"))
+        trident.newStream("words", new Batches())
+                .groupBy(new Fields("word"))
                 .persistentAggregate(FromKafka.state(arguments[0]), new Count(), new Fields("n"))
                 .parallelismHint(2);
         StormSubmitter.submitTopology("batches", new Config(), trident.build());

@@ -42,16 +42,27 @@ public class FromKafka {
 
     static StormTopology copy(String way) {
         Properties producer = new Properties();
-        producer.putAll(Map.of("bootstrap.servers", "localhost:9092", "linger.ms", "500",
-                "key.serializer", StringSerializer.class.getName(),
-                "value.serializer", StringSerializer.class.getName()));
+        producer.putAll(Map.of(
+                "bootstrap.servers",
+                "localhost:9092",
+                "linger.ms",
+                "500",
+                "key.serializer",
+                StringSerializer.class.getName(),
+                "value.serializer",
+                StringSerializer.class.getName()));
         KafkaBolt<String, String> write = new KafkaBolt<String, String>()
-                .withProducerProperties(producer).withTopicSelector("out")
+                .withProducerProperties(producer)
+                .withTopicSelector("out")
                 .withTupleToKafkaMapper(new FieldNameBasedTupleToKafkaMapper<>("key", "value"));
         write.setFireAndForget(way.equals("fire-and-forget"));
         TopologyBuilder builder = new TopologyBuilder();
-        builder.setSpout("read", new KafkaSpout<>(KafkaSpoutConfig.builder("localhost:9092", "in")
-                .setProp("group.id", "copy").setOffsetCommitPeriodMs(1_000).build()));
+        builder.setSpout(
+                "read",
+                new KafkaSpout<>(KafkaSpoutConfig.builder("localhost:9092", "in")
+                        .setProp("group.id", "copy")
+                        .setOffsetCommitPeriodMs(1_000)
+                        .build()));
         BoltDeclarer pass = way.equals("window")
                 ? builder.setBolt("pass", new Window().withTumblingWindow(Duration.seconds(3)), 2)
                 : builder.setBolt("pass", new Pass(!way.equals("unanchored")), 2);
@@ -114,7 +125,8 @@ public class FromKafka {
     static StormTopology count(String way) {
         TridentTopology trident = new TridentTopology();
         var source = KafkaTridentSpoutConfig.builder("localhost:9092", "in").build();
-        trident.newStream("in", new KafkaTridentSpoutOpaque<>(source)).groupBy(new Fields("value"))
+        trident.newStream("in", new KafkaTridentSpoutOpaque<>(source))
+                .groupBy(new Fields("value"))
                 .persistentAggregate(state(way), new Count(), new Fields("count"))
                 .parallelismHint(2);
         return trident.build();
@@ -123,21 +135,25 @@ public class FromKafka {
     /** Stands for a database: all workers share the folder of a run. */
     static class Folder implements IBackingMap<Object>, Serializable {
         public List<Object> multiGet(List<List<Object>> keys) {
-            return keys.stream().map(key -> {
-                try (Scanner file = new Scanner(Path.of("count-" + key.get(0)))) {
-                    String[] fields = file.next().split(",");
-                    Long[] numbers = Arrays.stream(fields)
-                            .map(it -> it.equals("null") ? null : Long.valueOf(it))
-                            .toArray(Long[]::new);
-                    return (Object) switch (numbers.length) {
-                        case 1 -> numbers[0];
-                        case 2 -> new TransactionalValue<>(numbers[0], numbers[1]);
-                        default -> new OpaqueValue<>(numbers[0], numbers[1], numbers[2]);
-                    };
-                } catch (IOException absent) {
-                    return null;
-                }
-            }).toList();
+            return keys.stream()
+                    .map(key -> {
+                        try (Scanner file = new Scanner(Path.of("count-" + key.get(0)))) {
+                            String[] fields = file.next().split(",");
+                            Long[] numbers = Arrays.stream(fields)
+                                    .map(it -> it.equals("null") ? null : Long.valueOf(it))
+                                    .toArray(Long[]::new);
+                            return (Object)
+                                    switch (numbers.length) {
+                                        case 1 -> numbers[0];
+                                        case 2 -> new TransactionalValue<>(numbers[0], numbers[1]);
+                                        default ->
+                                            new OpaqueValue<>(numbers[0], numbers[1], numbers[2]);
+                                    };
+                        } catch (IOException absent) {
+                            return null;
+                        }
+                    })
+                    .toList();
         }
 
         public void multiPut(List<List<Object>> keys, List<Object> values) {
@@ -145,7 +161,8 @@ public class FromKafka {
                 String text = values.get(i) instanceof OpaqueValue<?> it
                         ? it.getCurrTxid() + "," + it.getCurr() + "," + it.getPrev()
                         : values.get(i) instanceof TransactionalValue<?> it
-                        ? it.getTxid() + "," + it.getVal() : "" + values.get(i);
+                                ? it.getTxid() + "," + it.getVal()
+                                : "" + values.get(i);
                 try {
                     Files.writeString(Path.of("count-" + keys.get(i).get(0)), text);
                 } catch (IOException failure) {

@@ -23,17 +23,23 @@ public class Words {
         TopologyBuilder builder = new TopologyBuilder();
         builder.setSpout("lines", new Lines(way));
         builder.setBolt("split", new Split(way), 2).shuffleGrouping("lines");
-        BoltDeclarer count = switch (way) {
-            case "stateful", "memory" -> builder.setBolt("count", new StatefulCount(), 2);
-            case "window", "long-window" -> builder.setBolt("count",
-                    new WindowCount().withTumblingWindow(BaseWindowedBolt.Count.of(
-                            way.equals("window") ? 7 : 150)), 2);
-            default -> builder.setBolt("count", new Count(way.equals("field")), 2);
-        };
+        BoltDeclarer count =
+                switch (way) {
+                    case "stateful", "memory" -> builder.setBolt("count", new StatefulCount(), 2);
+                    case "window", "long-window" ->
+                        builder.setBolt(
+                                "count",
+                                new WindowCount()
+                                        .withTumblingWindow(BaseWindowedBolt.Count.of(
+                                                way.equals("window") ? 7 : 150)),
+                                2);
+                    default -> builder.setBolt("count", new Count(way.equals("field")), 2);
+                };
         count.fieldsGrouping("split", new Fields("word"));
         builder.setBolt("print", new Print()).shuffleGrouping("count");
         if (way.equals("stateful")) {
-            settings.put(Config.TOPOLOGY_STATE_PROVIDER,
+            settings.put(
+                    Config.TOPOLOGY_STATE_PROVIDER,
                     "org.apache.storm.redis.state.RedisKeyValueStateProvider");
         }
         // Storm itself forgets this.

@@ -40,9 +40,12 @@ final class AwaitedFunction extends AbstractRichFunction
     }
 
     static void install(AsyncWaitOperatorFactory<?, ?> factory) {
-        Reflection.write(factory, "asyncFunction", new AwaitedFunction(
-                Reflection.read(factory, "asyncFunction"),
-                Reflection.<Long>read(factory, "timeout")));
+        Reflection.write(
+                factory,
+                "asyncFunction",
+                new AwaitedFunction(
+                        Reflection.read(factory, "asyncFunction"),
+                        Reflection.<Long>read(factory, "timeout")));
     }
 
     @Override
@@ -52,8 +55,10 @@ final class AwaitedFunction extends AbstractRichFunction
         long longest = Math.min(timeoutMs / ATTEMPTS, LONGEST_DELAY_MS);
         long delay = Sandbox.random().nextLong(longest + 1);
         CompletableFuture<Object> answer = new CompletableFuture<>();
-        function.asyncInvoke(input, Reflection.stub(
-                ResultFuture.class, (method, arguments) -> answer.complete(arguments[0])));
+        function.asyncInvoke(
+                input,
+                Reflection.stub(
+                        ResultFuture.class, (method, arguments) -> answer.complete(arguments[0])));
         long wait = Math.max(SHORTEST_WAIT_MS, Math.min(timeoutMs, LONGEST_WAIT_MS));
         try {
             Object value = answer.get(wait, TimeUnit.MILLISECONDS);
@@ -61,14 +66,18 @@ final class AwaitedFunction extends AbstractRichFunction
                 handOver(value, result);
                 return;
             }
-            ((StreamingRuntimeContext) getRuntimeContext()).getProcessingTimeService()
+            ((StreamingRuntimeContext) getRuntimeContext())
+                    .getProcessingTimeService()
                     .registerTimer(Sandbox.now() + delay, time -> handOver(value, result));
         } catch (TimeoutException unanswered) {
             // If the job's own timeout is over, Flink's timer will call `timeout`.
             if (wait < timeoutMs) {
-                throw Sandbox.fail(Failure.Kind.UNSUPPORTED, "the asynchronous call for "
-                        + Texts.brief(input) + " had no answer in " + wait + " ms: each call "
-                        + "must be answered before the next one is made");
+                throw Sandbox.fail(
+                        Failure.Kind.UNSUPPORTED,
+                        "the asynchronous call for "
+                                + Texts.brief(input) + " had no answer in " + wait
+                                + " ms: each call "
+                                + "must be answered before the next one is made");
             }
         }
     }

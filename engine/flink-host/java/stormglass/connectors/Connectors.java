@@ -29,6 +29,7 @@ public final class Connectors {
 
     /** By id of the stream node. */
     public final Map<Integer, JobSource> sources = new TreeMap<>();
+
     public final List<JobSink> sinks = new ArrayList<>();
     public final List<String> notes = new ArrayList<>();
     public final Names names = new Names();
@@ -94,7 +95,9 @@ public final class Connectors {
     }
 
     private List<StreamNode> sourceNodes() {
-        return Nodes.inOrder(graph).stream().filter(node -> node.getInEdges().isEmpty()).toList();
+        return Nodes.inOrder(graph).stream()
+                .filter(node -> node.getInEdges().isEmpty())
+                .toList();
     }
 
     private void giveNames() {
@@ -104,9 +107,11 @@ public final class Connectors {
         }
         for (String name : spec.replaced()) {
             if (!nameByNode.containsValue(name)) {
-                throw Sandbox.fail(Failure.Kind.UNSUPPORTED, "--replace " + name + ": the job has "
-                        + "no source or sink of this name; it has "
-                        + String.join(", ", nameByNode.values()));
+                throw Sandbox.fail(
+                        Failure.Kind.UNSUPPORTED,
+                        "--replace " + name + ": the job has "
+                                + "no source or sink of this name; it has "
+                                + String.join(", ", nameByNode.values()));
             }
         }
     }

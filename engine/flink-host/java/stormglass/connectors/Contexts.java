@@ -48,29 +48,44 @@ public final class Contexts {
     static RuntimeContext ofOnlySubtask(StreamGraph graph, String name) {
         JobID job = new JobID(0, 0);
         Map<String, Object> parts = Map.of(
-                "getJobID", job,
-                "getJobInfo", new JobInfoImpl(job, "job"),
-                "getTaskInfo", new TaskInfoImpl(name, 1, 0, 1, 0),
-                "getExecutionConfig", graph.getExecutionConfig(),
-                "getJobConfiguration", graph.getJobConfiguration(),
-                "getTaskConfiguration", new Configuration(),
-                "getDistributedCacheEntries", Map.of(),
-                "getUserCodeClassLoader", SimpleUserCodeClassLoader.create(loader()));
+                "getJobID",
+                job,
+                "getJobInfo",
+                new JobInfoImpl(job, "job"),
+                "getTaskInfo",
+                new TaskInfoImpl(name, 1, 0, 1, 0),
+                "getExecutionConfig",
+                graph.getExecutionConfig(),
+                "getJobConfiguration",
+                graph.getJobConfiguration(),
+                "getTaskConfiguration",
+                new Configuration(),
+                "getDistributedCacheEntries",
+                Map.of(),
+                "getUserCodeClassLoader",
+                SimpleUserCodeClassLoader.create(loader()));
         return new StreamingRuntimeContext(
                 Reflection.stub(Environment.class, (method, arguments) -> parts.get(method)),
                 new HashMap<>(),
                 UnregisteredMetricsGroup.createOperatorMetricGroup(),
                 new OperatorID(0, 0),
-                Reflection.stub(ProcessingTimeService.class, (method, arguments) ->
-                        method.equals("getCurrentProcessingTime") ? Sandbox.now() : null),
+                Reflection.stub(
+                        ProcessingTimeService.class,
+                        (method, arguments) ->
+                                method.equals("getCurrentProcessingTime") ? Sandbox.now() : null),
                 null,
                 ExternalResourceInfoProvider.NO_EXTERNAL_RESOURCES);
     }
 
     static FunctionInitializationContext withEmptyState() throws Exception {
         boolean isAsynchronous = false;
-        OperatorStateStore store = new DefaultOperatorStateBackendBuilder(loader(),
-                new ExecutionConfig(), isAsynchronous, List.of(), new CloseableRegistry()).build();
+        OperatorStateStore store = new DefaultOperatorStateBackendBuilder(
+                        loader(),
+                        new ExecutionConfig(),
+                        isAsynchronous,
+                        List.of(),
+                        new CloseableRegistry())
+                .build();
         return new StateInitializationContextImpl(null, store, null, List.of(), List.of());
     }
 

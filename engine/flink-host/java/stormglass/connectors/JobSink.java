@@ -11,12 +11,22 @@ import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
  * of a script has a `table`, and any other has `rows`.
  */
 public record JobSink(
-        int index, String name, int node, Kind kind, Transactions transactions, Rows rows,
+        int index,
+        String name,
+        int node,
+        Kind kind,
+        Transactions transactions,
+        Rows rows,
         String table) {
     /** The protocol's JobSinkKind. */
     public enum Kind {
-        CAPTURED, PRINTING, KAFKA_EXACTLY_ONCE, KAFKA_AT_LEAST_ONCE, KAFKA_NO_GUARANTEE,
-        WRITING, COMMITTING
+        CAPTURED,
+        PRINTING,
+        KAFKA_EXACTLY_ONCE,
+        KAFKA_AT_LEAST_ONCE,
+        KAFKA_NO_GUARANTEE,
+        WRITING,
+        COMMITTING
     }
 
     /** The protocol's KafkaSinkTransactions. */
@@ -28,7 +38,9 @@ public record JobSink(
         public static Transactions of(Properties producer, String idPrefix) {
             String timeout = producer.get("transaction.timeout.ms").toString().trim();
             String servers = String.valueOf(producer.get("bootstrap.servers"));
-            return new Transactions(Long.parseLong(timeout), idPrefix,
+            return new Transactions(
+                    Long.parseLong(timeout),
+                    idPrefix,
                     List.of(servers.replaceAll("[\\[\\]\\s]", "").split(",")));
         }
     }

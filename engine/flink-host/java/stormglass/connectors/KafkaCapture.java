@@ -38,19 +38,27 @@ abstract class KafkaCapture extends SinkNodes.Drain {
             return null;
         }
         Class<?> type = produced.getClass();
-        return keyedRow(sink,
-                type.getMethod("key").invoke(produced), type.getMethod("value").invoke(produced));
+        return keyedRow(
+                sink,
+                type.getMethod("key").invoke(produced),
+                type.getMethod("value").invoke(produced));
     }
 
     private static JobSink.Row keyedRow(int sink, Object key, Object value) {
         boolean isTombstone = value == null;
-        return new JobSink.Row(sink, key == null ? null : text((byte[]) key),
-                isTombstone ? "null" : text((byte[]) value), isTombstone);
+        return new JobSink.Row(
+                sink,
+                key == null ? null : text((byte[]) key),
+                isTombstone ? "null" : text((byte[]) value),
+                isTombstone);
     }
 
     private static String text(byte[] bytes) {
         try {
-            return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
+            return StandardCharsets.UTF_8
+                    .newDecoder()
+                    .decode(ByteBuffer.wrap(bytes))
+                    .toString();
         } catch (CharacterCodingException notText) {
             return "base64:" + Base64.getEncoder().encodeToString(bytes);
         }
@@ -80,8 +88,10 @@ abstract class KafkaCapture extends SinkNodes.Drain {
 
         @Override
         JobSink.Row row(int sink, StreamRecord<?> record) throws Exception {
-            return producedRow(sink, Reflection.invoke(
-                    serialize, schema, record.getValue(), context, timestamp(record)));
+            return producedRow(
+                    sink,
+                    Reflection.invoke(
+                            serialize, schema, record.getValue(), context, timestamp(record)));
         }
     }
 
@@ -109,9 +119,12 @@ abstract class KafkaCapture extends SinkNodes.Drain {
         JobSink.Row row(int sink, StreamRecord<?> record) throws Exception {
             Object value = record.getValue();
             return schema != null
-                    ? producedRow(sink,
+                    ? producedRow(
+                            sink,
                             Reflection.callInterface(schema, "serialize", value, timestamp(record)))
-                    : keyedRow(sink, Reflection.callInterface(keyedSchema, "serializeKey", value),
+                    : keyedRow(
+                            sink,
+                            Reflection.callInterface(keyedSchema, "serializeKey", value),
                             Reflection.callInterface(keyedSchema, "serializeValue", value));
         }
     }

@@ -31,7 +31,8 @@ final class KafkaDecoder implements Decoder {
                 .filter(candidate -> candidate.getParameterCount() == PARAMETERS_OF_FULL_RECORD)
                 .filter(candidate -> candidate.getParameterTypes()[10] == Optional.class)
                 .findFirst()
-                .orElseThrow(() -> Sandbox.fail(Failure.Kind.UNSUPPORTED,
+                .orElseThrow(() -> Sandbox.fail(
+                        Failure.Kind.UNSUPPORTED,
                         "kafka-clients before 3.0 is not covered: use a newer Kafka connector"));
         createTime = newRecord.getParameterTypes()[4].getField("CREATE_TIME").get(null);
         Class<?> headers = newRecord.getParameterTypes()[9];
@@ -48,9 +49,18 @@ final class KafkaDecoder implements Decoder {
         for (SourceRecord.Header header : record.headers()) {
             Reflection.callInterface(headers, "add", header.name(), header.value());
         }
-        Object consumed = newRecord.newInstance(record.topic(), record.partition(), record.offset(),
-                record.timestamp(), createTime, size(record.key()), size(record.value()),
-                record.key(), record.value(), headers, Optional.empty());
+        Object consumed = newRecord.newInstance(
+                record.topic(),
+                record.partition(),
+                record.offset(),
+                record.timestamp(),
+                createTime,
+                size(record.key()),
+                size(record.value()),
+                record.key(),
+                record.value(),
+                headers,
+                Optional.empty());
         Reflection.invoke(deserialize, schema, consumed, Decoder.collector(record, output));
     }
 

@@ -39,8 +39,8 @@ record LegacyReading(Recording recording, RuntimeContext context) {
             case "collect" -> recording.add(arguments[0], null, null);
             case "collectWithTimestamp" -> recording.add(arguments[0], (Long) arguments[1], null);
             case "emitWatermark" ->
-                    recording.addWatermark(((Watermark) arguments[0]).getTimestamp(), null);
-            default -> { }
+                recording.addWatermark(((Watermark) arguments[0]).getTimestamp(), null);
+            default -> {}
         }
         return method.equals("getCheckpointLock") ? this : null;
     }
@@ -53,8 +53,10 @@ record LegacyReading(Recording recording, RuntimeContext context) {
             rich.openInputFormat();
         }
         InputSplit[] splits = format.createInputSplits(1);
-        Arrays.sort(splits, Comparator.comparing(
-                split -> split instanceof FileInputSplit file ? file.getPath().toString() : ""));
+        Arrays.sort(
+                splits,
+                Comparator.comparing(split ->
+                        split instanceof FileInputSplit file ? file.getPath().toString() : ""));
         try {
             for (InputSplit split : splits) {
                 format.open(split);

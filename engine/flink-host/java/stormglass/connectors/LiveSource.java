@@ -28,6 +28,7 @@ public final class LiveSource implements Decoder, SourceReading.Elements {
 
     /** Null at the first start. */
     public transient Position restored;
+
     private final Source<Object, SourceSplit, Object> source;
     private final long records;
     private transient SourceReading reading;

@@ -26,8 +26,11 @@ final class Nodes {
 
     /** The node and all that follow it. */
     static Stream<StreamNode> from(StreamNode node, StreamGraph graph) {
-        return Stream.concat(Stream.of(node), node.getOutEdges().stream()
-                .flatMap(edge -> from(graph.getTargetVertex(edge), graph))).distinct();
+        return Stream.concat(
+                        Stream.of(node),
+                        node.getOutEdges().stream()
+                                .flatMap(edge -> from(graph.getTargetVertex(edge), graph)))
+                .distinct();
     }
 
     /** The Source, Sink or function that the node runs, or else its operator or factory. */

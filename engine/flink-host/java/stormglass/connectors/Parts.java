@@ -29,8 +29,10 @@ final class Parts {
 
     /** Also the classes in fields, which serialization does not pass on. */
     static List<Object> all(Object whole) throws IOException {
-        return find(whole, Object.class).stream().flatMap(part -> Stream.concat(
-                Stream.of(part), Reflection.values(part).filter(Class.class::isInstance))).toList();
+        return find(whole, Object.class).stream()
+                .flatMap(part -> Stream.concat(
+                        Stream.of(part), Reflection.values(part).filter(Class.class::isInstance)))
+                .toList();
     }
 
     /** `exchange` sees a lambda as a SerializedLambda. */

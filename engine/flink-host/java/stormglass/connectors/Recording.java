@@ -24,7 +24,11 @@ final class Recording implements SourceReading.Elements {
     private static final class Stop extends Error {}
 
     /** Why the recording has ended. */
-    enum End { FINISHED, FULL, SILENT }
+    enum End {
+        FINISHED,
+        FULL,
+        SILENT
+    }
 
     final List<Tape.Entry> entries = new ArrayList<>();
     final List<String> texts = new ArrayList<>();

@@ -23,6 +23,7 @@ final class Rows {
     private final DataStructureConverter<Object, Object> table;
     /** Null if it is not known. */
     private final RowDataKeySelector primaryKey;
+
     private final Rows keys;
 
     Rows(TypeSerializer<?> type, RowDataKeySelector primaryKey) {

@@ -31,8 +31,8 @@ final class SinglePass {
     /** `RateLimiterStrategy.perSecond` makes a lambda that holds its rate. */
     private static long pauseMs(Object strategy) {
         return strategy instanceof SerializedLambda lambda
-                && lambda.getCapturedArgCount() == 1
-                && lambda.getCapturedArg(0) instanceof Double perSecond
+                        && lambda.getCapturedArgCount() == 1
+                        && lambda.getCapturedArg(0) instanceof Double perSecond
                 ? Math.round(1000 / perSecond)
                 : 0;
     }
@@ -57,11 +57,12 @@ final class SinglePass {
     private record FilesByName() implements FileSplitAssigner.Provider {
         @Override
         public FileSplitAssigner create(Collection<FileSourceSplit> splits) {
-            Comparator<FileSourceSplit> order = Comparator
-                    .comparing((FileSourceSplit split) -> split.path().toString())
+            Comparator<FileSourceSplit> order = Comparator.comparing(
+                            (FileSourceSplit split) -> split.path().toString())
                     .thenComparingLong(FileSourceSplit::offset);
             // This assigner begins with the last split.
-            return new SimpleSplitAssigner(splits.stream().sorted(order.reversed()).toList());
+            return new SimpleSplitAssigner(
+                    splits.stream().sorted(order.reversed()).toList());
         }
     }
 }

@@ -24,7 +24,9 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
     private static final List<String> CAPTURED =
             List.of("DiscardingSink", "CollectSinkFunction", "CollectSink");
     private static final List<String> COMMITTING = List.of(
-            "TwoPhaseCommitSinkFunction", "StreamingFileSink", "AbstractStreamingWriter",
+            "TwoPhaseCommitSinkFunction",
+            "StreamingFileSink",
+            "AbstractStreamingWriter",
             "JdbcXaSinkFunction");
 
     /** These sinks consist of ordinary operators. */
@@ -77,7 +79,8 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
             kind = kafkaKind(Reflection.read(sink, "semantic"));
             capture(new KafkaCapture.OfProducer(sink));
         } else {
-            boolean commits = sink instanceof SupportsCommitter || isAny(sink, COMMITTING)
+            boolean commits = sink instanceof SupportsCommitter
+                    || isAny(sink, COMMITTING)
                     || isOf(writer, LAKES);
             // A JdbcSink has a committer with each guarantee.
             commits &= !(Reflection.readOrNull(sink, "deliveryGuarantee") instanceof Enum<?> own)
@@ -93,7 +96,8 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
     /** A FlinkKafkaProducer adds the id of its operator to its prefix. */
     private static JobSink.Transactions transactions(Object sink) {
         return Reflection.isFlinks(sink, "KafkaSink")
-                ? JobSink.Transactions.of(Reflection.read(sink, "kafkaProducerConfig"),
+                ? JobSink.Transactions.of(
+                        Reflection.read(sink, "kafkaProducerConfig"),
                         Reflection.read(sink, "transactionalIdPrefix"))
                 : JobSink.Transactions.of(Reflection.read(sink, "producerConfig"), null);
     }
@@ -114,8 +118,13 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
     /** Each path becomes one below a folder of the sink's name, in the run's folder. */
     private void redirectPaths(String name) throws Exception {
         for (StreamNode node : nodes()) {
-            Nodes.setFactory(node, Parts.copy(node.getOperatorFactory(), part ->
-                    part instanceof Path path ? new Path(name + "/" + tail(path)) : part));
+            Nodes.setFactory(
+                    node,
+                    Parts.copy(
+                            node.getOperatorFactory(),
+                            part -> part instanceof Path path
+                                    ? new Path(name + "/" + tail(path))
+                                    : part));
         }
     }
 
@@ -132,7 +141,9 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
             return key;
         }
         StreamNode previous = graph.getSourceVertex(input);
-        boolean belongsToSink = Nodes.operator(previous).getClass().getPackageName()
+        boolean belongsToSink = Nodes.operator(previous)
+                .getClass()
+                .getPackageName()
                 .startsWith(SinkOperator.class.getPackageName());
         return belongsToSink ? primaryKey(previous) : null;
     }

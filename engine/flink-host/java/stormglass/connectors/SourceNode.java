@@ -93,7 +93,8 @@ final class SourceNode {
             note("reads to the last record, whatever its stopping offsets are");
             isEndless = false;
         }
-        return readTopics(topics(Reflection.read(source, "subscriber")),
+        return readTopics(
+                topics(Reflection.read(source, "subscriber")),
                 new KafkaDecoder(Reflection.read(source, "deserializationSchema")));
     }
 
@@ -107,7 +108,8 @@ final class SourceNode {
         }
         List<String> topics =
                 Reflection.read(Reflection.read(source, "topicsDescriptor"), "fixedTopics");
-        return readTopics(topics == null ? topicForPattern() : topics,
+        return readTopics(
+                topics == null ? topicForPattern() : topics,
                 new KafkaDecoder(Reflection.read(source, "deserializer")));
     }
 
@@ -134,8 +136,15 @@ final class SourceNode {
     private JobSource readTopics(List<String> topics, Decoder decoder) throws Exception {
         Nodes.setOperator(node, new SourceFeed(decoder, strategy()));
         boolean isTruncated = false;
-        return new JobSource(name, topics.stream().distinct().toList(), List.of(), isTruncated,
-                hasMovingStart, isEndless, isStandIn, awaitsPartitions);
+        return new JobSource(
+                name,
+                topics.stream().distinct().toList(),
+                List.of(),
+                isTruncated,
+                hasMovingStart,
+                isEndless,
+                isStandIn,
+                awaitsPartitions);
     }
 
     private JobSource readOnce(Connectors.Spec spec) throws Exception {
@@ -150,16 +159,28 @@ final class SourceNode {
         boolean isTruncated = end == Recording.End.FULL;
         isEndless = isTruncated && (isEndless || isStandIn && source instanceof Function);
         // It can run again if it ends by itself, and gives the same elements each time.
-        boolean isLive = isStandIn && copy instanceof Source && end == Recording.End.FINISHED
+        boolean isLive = isStandIn
+                && copy instanceof Source
+                && end == Recording.End.FINISHED
                 && !Sandbox.job().mayReachServers()
                 && (!JobCode.isUsers(copy.getClass()) || !hasInfluences());
         isStandIn &= !isLive;
-        Decoder decoder = !isLive ? new Tape(recording.entries, type()) : new LiveSource(
-                (Source<Object, SourceSplit, Object>) Parts.copy(source, SinglePass::exchange),
-                recording.entries.size());
+        Decoder decoder = !isLive
+                ? new Tape(recording.entries, type())
+                : new LiveSource(
+                        (Source<Object, SourceSplit, Object>)
+                                Parts.copy(source, SinglePass::exchange),
+                        recording.entries.size());
         Nodes.setOperator(node, new SourceFeed(decoder, strategy()));
-        return new JobSource(name, List.of(), recording.texts, isTruncated, hasMovingStart,
-                isEndless, isStandIn, awaitsPartitions);
+        return new JobSource(
+                name,
+                List.of(),
+                recording.texts,
+                isTruncated,
+                hasMovingStart,
+                isEndless,
+                isStandIn,
+                awaitsPartitions);
     }
 
     private static boolean hasInfluences() {
@@ -179,9 +200,12 @@ final class SourceNode {
         } else if (copy instanceof Function function) {
             legacy.readFunction(function);
         } else {
-            throw Sandbox.fail(Failure.Kind.UNSUPPORTED, "the source `" + name + "` is neither a "
-                    + "Source nor a SourceFunction: use --replace " + name + " --input " + name
-                    + "=FILE");
+            throw Sandbox.fail(
+                    Failure.Kind.UNSUPPORTED,
+                    "the source `" + name + "` is neither a "
+                            + "Source nor a SourceFunction: use --replace " + name + " --input "
+                            + name
+                            + "=FILE");
         }
     }
 

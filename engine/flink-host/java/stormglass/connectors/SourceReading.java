@@ -54,18 +54,24 @@ final class SourceReading {
     }
 
     /** The messages to an enumerator, beside the events of its reader. */
-    private enum Message { READER_ADDED, SPLIT_REQUESTED, READER_FAILED }
+    private enum Message {
+        READER_ADDED,
+        SPLIT_REQUESTED,
+        READER_FAILED
+    }
 
     private final Source<Object, SourceSplit, Object> source;
     private final Elements elements;
     private final ReaderOutput<Object> output = outputFor(null);
     /** See {@link LiveSource.Position}. */
     private final List<byte[]> history = new ArrayList<>();
+
     private byte[] base;
     private InputStatus status = InputStatus.MORE_AVAILABLE;
     private final Queue<Runnable> messages = new ConcurrentLinkedQueue<>();
     /** The enumerator's periodic calls, which run whenever the reader has nothing to do. */
     private final List<Runnable> discoveries = new ArrayList<>();
+
     private final Map<Integer, ReaderInfo> registered = new TreeMap<>();
     private SplitEnumerator<SourceSplit, Object> enumerator;
     private SourceReader<Object, SourceSplit> reader;
@@ -91,8 +97,10 @@ final class SourceReading {
     void start(LiveSource.Position position) throws Exception {
         var context = Reflection.stub(SplitEnumeratorContext.class, this::answerEnumerator);
         base = position == null ? null : position.base();
-        enumerator = base == null ? source.createEnumerator(context) : source.restoreEnumerator(
-                context, read(source.getEnumeratorCheckpointSerializer(), base));
+        enumerator = base == null
+                ? source.createEnumerator(context)
+                : source.restoreEnumerator(
+                        context, read(source.getEnumeratorCheckpointSerializer(), base));
         enumerator.start();
         if (position != null && !position.messages().isEmpty()) {
             reader = Reflection.stub(SourceReader.class, (method, arguments) -> null);
@@ -103,8 +111,8 @@ final class SourceReading {
             tell(Message.READER_FAILED);
             deliverMessages();
         }
-        reader = source.createReader(
-                Reflection.stub(SourceReaderContext.class, this::answerReader));
+        reader =
+                source.createReader(Reflection.stub(SourceReaderContext.class, this::answerReader));
         List<SourceSplit> splits = new ArrayList<>();
         for (byte[] split : position == null ? List.<byte[]>of() : position.splits()) {
             splits.add(read(source.getSplitSerializer(), split));
@@ -123,8 +131,11 @@ final class SourceReading {
             splits.add(write(source.getSplitSerializer(), split));
         }
         Object state = enumerator.snapshotState(checkpoint);
-        return new LiveSource.Position(base, List.copyOf(history),
-                write(source.getEnumeratorCheckpointSerializer(), state), splits);
+        return new LiveSource.Position(
+                base,
+                List.copyOf(history),
+                write(source.getEnumeratorCheckpointSerializer(), state),
+                splits);
     }
 
     private static <T> T read(SimpleVersionedSerializer<T> type, byte[] bytes) throws IOException {
@@ -180,17 +191,21 @@ final class SourceReading {
     private ReaderOutput<Object> outputFor(String split) {
         return Reflection.stub(ReaderOutput.class, (method, arguments) -> {
             switch (method) {
-                case "collect" -> elements.add(arguments[0],
-                        arguments.length > 1 ? (long) arguments[1] : TimestampAssigner.NO_TIMESTAMP,
-                        split);
+                case "collect" ->
+                    elements.add(
+                            arguments[0],
+                            arguments.length > 1
+                                    ? (long) arguments[1]
+                                    : TimestampAssigner.NO_TIMESTAMP,
+                            split);
                 case "emitWatermark" ->
-                        elements.addWatermark(((Watermark) arguments[0]).getTimestamp(), split);
+                    elements.addWatermark(((Watermark) arguments[0]).getTimestamp(), split);
                 case "releaseOutputForSplit" -> elements.releaseSplit((String) arguments[0]);
                 case "createOutputForSplit" -> {
                     elements.openSplit((String) arguments[0]);
                     return outputFor((String) arguments[0]);
                 }
-                default -> { }
+                default -> {}
             }
             return null;
         });
@@ -218,8 +233,9 @@ final class SourceReading {
             case "registeredReadersOfAttempts" -> Map.of(0, registered);
             case "assignSplits" -> messages.add(delivery((SplitsAssignment<?>) arguments[0]));
             case "signalNoMoreSplits" -> messages.add(() -> reader.notifyNoMoreSplits());
-            case "sendEventToSourceReader" -> messages.add(
-                    () -> reader.handleSourceEvents((SourceEvent) arguments[arguments.length - 1]));
+            case "sendEventToSourceReader" ->
+                messages.add(() ->
+                        reader.handleSourceEvents((SourceEvent) arguments[arguments.length - 1]));
             case "runInCoordinatorThread" -> messages.add((Runnable) arguments[0]);
             case "callAsync" -> messages.add(asynchronousCall(arguments));
             case "setIsProcessingBacklog" -> Void.TYPE;

@@ -44,19 +44,24 @@ final class SplitWatermarks implements ReaderOutput<Object> {
     private final Map<String, SourceOutputWithWatermarks<Object>> splits = new TreeMap<>();
     /** Whether the host asks for each periodic watermark, and no split becomes idle. */
     private final boolean isStepped = Sandbox.isStepped();
+
     private final boolean hasOneGenerator;
     /** For elements that belong to no split. */
     private SourceOutputWithWatermarks<Object> main;
     /** A generator like that of each split. */
     private WatermarkGenerator<Object> prototype;
+
     private Future<?> timer;
     /** Starts the timer again; null unless it pauses. */
     private Runnable resume;
+
     private long lastRecordAt;
     private long emitted = Long.MIN_VALUE;
     private boolean isIdle;
 
-    SplitWatermarks(WatermarkStrategy<Object> strategy, Output<StreamRecord<Object>> output,
+    SplitWatermarks(
+            WatermarkStrategy<Object> strategy,
+            Output<StreamRecord<Object>> output,
             boolean hasOneGenerator) {
         this.strategy = strategy;
         this.output = output;
@@ -75,15 +80,21 @@ final class SplitWatermarks implements ReaderOutput<Object> {
 
     /** Sets the periodic timer. It pauses while it can have no effect, and keeps its phase. */
     private void schedule(ProcessingTimeService time, long delay, long interval, long warmAt) {
-        timer = time.scheduleWithFixedDelay(due -> {
-            emitPeriodically();
-            if (due >= warmAt && isSettled(due - lastRecordAt, interval)) {
-                boolean mayInterrupt = false;
-                timer.cancel(mayInterrupt);
-                resume = () -> schedule(
-                        time, Math.floorMod(due - Sandbox.now(), interval), interval, warmAt);
-            }
-        }, delay, interval);
+        timer = time.scheduleWithFixedDelay(
+                due -> {
+                    emitPeriodically();
+                    if (due >= warmAt && isSettled(due - lastRecordAt, interval)) {
+                        boolean mayInterrupt = false;
+                        timer.cancel(mayInterrupt);
+                        resume = () -> schedule(
+                                time,
+                                Math.floorMod(due - Sandbox.now(), interval),
+                                interval,
+                                warmAt);
+                    }
+                },
+                delay,
+                interval);
     }
 
     /** Whether neither watermark nor idleness can change after this time without a record. */
@@ -93,8 +104,8 @@ final class SplitWatermarks implements ReaderOutput<Object> {
         if (generator.getClass() == WatermarksWithIdleness.class) {
             Object idleness = Reflection.read(generator, "idlenessTimer");
             // Flink starts to count at the second call after a record.
-            timeout = Reflection.<Long>read(idleness, "maxIdleTimeNanos") / 1_000_000
-                    + 4 * interval;
+            timeout =
+                    Reflection.<Long>read(idleness, "maxIdleTimeNanos") / 1_000_000 + 4 * interval;
             generator = Reflection.read(generator, "watermarks");
         }
         return silence >= timeout && DATA_DRIVEN.contains(generator.getClass().getName());

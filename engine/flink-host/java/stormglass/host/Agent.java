@@ -19,14 +19,20 @@ public final class Agent {
         SchemaRegistry.install(patches);
         Uses.install(patches);
         // The host takes the graph of a local environment, too.
-        patches.instead("org.apache.flink.streaming.api.environment.StreamExecutionEnvironment",
-                "areExplicitEnvironmentsAllowed", call -> true);
+        patches.instead(
+                "org.apache.flink.streaming.api.environment.StreamExecutionEnvironment",
+                "areExplicitEnvironmentsAllowed",
+                call -> true);
         // Flink 1.20 would look for a store of its own for each table without a connector.
-        patches.instead("org.apache.flink.table.catalog.ManagedTableListener", "isManagedTable",
+        patches.instead(
+                "org.apache.flink.table.catalog.ManagedTableListener",
+                "isManagedTable",
                 call -> false);
         // A snapshot visits each bucket of each key group, and most key groups are empty here.
-        patches.before("org.apache.flink.runtime.state.heap.CopyOnWriteStateMap",
-                "<init>\\(I", call -> call[1] = INITIAL_BUCKETS);
+        patches.before(
+                "org.apache.flink.runtime.state.heap.CopyOnWriteStateMap",
+                "<init>\\(I",
+                call -> call[1] = INITIAL_BUCKETS);
         Sandbox.install(patches, instrumentation);
     }
 }

@@ -54,7 +54,8 @@ public final class Backends {
                 "state.backend.rocksdb.checkpoint.transfer.thread.num", "1",
                 "state.backend.rocksdb.options-factory", InMemory.class.getName()));
         ClassLoader loader = Backends.class.getClassLoader();
-        return new Adapted(StateBackendLoader.loadStateBackendFromConfig(options, loader, null),
+        return new Adapted(
+                StateBackendLoader.loadStateBackendFromConfig(options, loader, null),
                 Backends::withCanonicalSnapshots);
     }
 
@@ -104,9 +105,10 @@ public final class Backends {
                 SavepointType.savepoint(SavepointFormatType.CANONICAL),
                 CheckpointStorageLocationReference.getDefault());
         return Reflection.wrap(backend, (method, call) -> switch (method) {
-            case "snapshot" -> StreamOperatorStateHandler
-                    .prepareCanonicalSavepoint(backend, new CloseableRegistry())
-                    .snapshot(0, 0, newStorage(), options);
+            case "snapshot" ->
+                StreamOperatorStateHandler.prepareCanonicalSavepoint(
+                                backend, new CloseableRegistry())
+                        .snapshot(0, 0, newStorage(), options);
             // Timers are on the heap here, and keep their keys. Flink 1.20 overlooks that.
             case "isSafeToReuseKVState" -> false;
             default -> call.call();

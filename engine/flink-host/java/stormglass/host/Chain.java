@@ -48,8 +48,10 @@ record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs,
     }
 
     void describe(ObjectNode chain) {
-        chain.put("name", name).put("parallelism", parallelism())
-                .put("max_parallelism", maxParallelism()).put("is_rescalable", parallelism() > 1)
+        chain.put("name", name)
+                .put("parallelism", parallelism())
+                .put("max_parallelism", maxParallelism())
+                .put("is_rescalable", parallelism() > 1)
                 .putPOJO("inputs", inputs.stream().map(Edge::from).toList());
         for (Node node : nodes) {
             TypeSerializer<?> key = node.stream.getStateKeySerializer();
@@ -57,17 +59,23 @@ record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs,
             boolean retries = Reflection.isFlinks(factory, "AsyncWaitOperatorFactory")
                     && !Reflection.isFlinks(
                             Reflection.read(factory, "asyncRetryStrategy"), "NoRetryStrategy");
-            chain.withArray("operators").addObject()
-                    .put("label", node.label()).put("fed_by", node.fedBy)
-                    .put("is_keyed", key != null).put("retries_calls", retries)
+            chain.withArray("operators")
+                    .addObject()
+                    .put("label", node.label())
+                    .put("fed_by", node.fedBy)
+                    .put("is_keyed", key != null)
+                    .put("retries_calls", retries)
                     .put("compacts_files", Reflection.isFlinks(factory, "CompactorOperatorFactory"))
                     .put("unstable_key", key == null ? null : Keys.unstablePart(key));
         }
         if (source != null) {
-            chain.putObject("source").put("name", source.name())
-                    .putPOJO("topics", source.topics()).putPOJO("recorded", source.recorded())
+            chain.putObject("source")
+                    .put("name", source.name())
+                    .putPOJO("topics", source.topics())
+                    .putPOJO("recorded", source.recorded())
                     .put("has_moving_start", source.hasMovingStart())
-                    .put("is_endless", source.isEndless()).put("is_stand_in", source.isStandIn())
+                    .put("is_endless", source.isEndless())
+                    .put("is_stand_in", source.isStandIn())
                     .put("awaits_partitions", source.awaitsPartitions())
                     .put("is_truncated", source.isTruncated());
         }

@@ -5,8 +5,14 @@ import stormglass.connectors.SourceFeed;
 
 /** The protocol's TaskDeployment. */
 record Deployment(
-        int job, int chain, int subtask, int[] parallelism, int attempt, int worker,
-        Restore restore, List<SourceFeed.Split> splits) {
+        int job,
+        int chain,
+        int subtask,
+        int[] parallelism,
+        int attempt,
+        int worker,
+        Restore restore,
+        List<SourceFeed.Split> splits) {
     /** The protocol's RestoreFrom: one `snapshot` of a checkpoint, or those of a savepoint. */
     record Restore(Long snapshot, List<Long> snapshots) {}
 

@@ -11,9 +11,11 @@ final class Effects {
     final boolean isTraced;
     /** Number of tickets that this call has sent. */
     int tickets;
+
     private ObjectNode answer = Main.JSON.createObjectNode();
     /** Output that belongs to the next answer; null while the call defers nothing. */
     private ObjectNode deferred;
+
     private String key;
 
     Effects(Session.Mode mode) {
@@ -67,8 +69,11 @@ final class Effects {
     }
 
     void row(int operator, JobSink.Row row) {
-        ObjectNode added = add("rows").put("sink", row.sink()).put("key", row.key())
-                .put("value", row.value()).put("retracts", row.retracts());
+        ObjectNode added = add("rows")
+                .put("sink", row.sink())
+                .put("key", row.key())
+                .put("value", row.value())
+                .put("retracts", row.retracts());
         if (row.details() != null) {
             added.setAll(row.details());
         }
@@ -89,7 +94,9 @@ final class Effects {
     }
 
     void field(String list, int operator, Fields.Shown field) {
-        trace(list, operator).put("name", field.name()).put("is_static", field.isStatic())
+        trace(list, operator)
+                .put("name", field.name())
+                .put("is_static", field.isStatic())
                 .put("text", field.text());
     }
 

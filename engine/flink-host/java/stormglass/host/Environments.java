@@ -67,9 +67,10 @@ final class Environments {
             case "getAllWriters" -> writers;
             case "getWriter" -> writers[(int) arguments[0]];
             case "failExternally" -> throw Failures.failTask((Throwable) arguments[0]);
-            default -> method.startsWith("set")
-                    ? parts.put("get" + method.substring("set".length()), arguments[0])
-                    : parts.get(method);
+            default ->
+                method.startsWith("set")
+                        ? parts.put("get" + method.substring("set".length()), arguments[0])
+                        : parts.get(method);
         });
     }
 
@@ -78,19 +79,26 @@ final class Environments {
         JobVertex vertex = setup.chain().vertex();
         Deployment place = setup.deployment();
         int keyGroups = setup.keyGroups();
-        ExecutionAttemptID attempt = new ExecutionAttemptID(GRAPH_ID,
-                new ExecutionVertexID(vertex.getID(), place.subtask()), place.attempt());
+        ExecutionAttemptID attempt = new ExecutionAttemptID(
+                GRAPH_ID, new ExecutionVertexID(vertex.getID(), place.subtask()), place.attempt());
         parts.put("getJobID", Job.ID);
         parts.put("getJobType", JobType.STREAMING);
         parts.put("getJobInfo", new JobInfoImpl(Job.ID, graph.getName()));
         parts.put("getJobVertexId", vertex.getID());
         parts.put("getExecutionId", attempt);
         parts.put("getAccumulatorRegistry", new AccumulatorRegistry(Job.ID, attempt));
-        parts.put("getTaskInfo", new TaskInfoImpl(
-                vertex.getName(), keyGroups, place.subtask(), place.subtasks(), place.attempt()));
+        parts.put(
+                "getTaskInfo",
+                new TaskInfoImpl(
+                        vertex.getName(),
+                        keyGroups,
+                        place.subtask(),
+                        place.subtasks(),
+                        place.attempt()));
         parts.put("getJobConfiguration", graph.getJobConfiguration());
         parts.put("getTaskConfiguration", new Configuration(vertex.getConfiguration()));
-        parts.put("getExecutionConfig",
+        parts.put(
+                "getExecutionConfig",
                 graph.getSerializedExecutionConfig().deserializeValue(setup.loader()));
     }
 
@@ -98,18 +106,24 @@ final class Environments {
         parts.put("getUserCodeClassLoader", SimpleUserCodeClassLoader.create(setup.loader()));
         parts.put("getMetricGroup", UnregisteredMetricGroups.createUnregisteredTaskMetricGroup());
         parts.put("getIOManager", IO);
-        parts.put("getMemoryManager",
+        parts.put(
+                "getMemoryManager",
                 MemoryManager.create(MANAGED_BYTES, MemoryManager.DEFAULT_PAGE_SIZE));
         parts.put("getSharedResources", new SharedResources());
         parts.put("getAllInputGates", new IndexedInputGate[0]);
         parts.put("getDistributedCacheEntries", cachedFiles(setup.job().graph));
-        parts.put("getTaskKvStateRegistry",
-                new KvStateRegistry().createTaskRegistry(Job.ID, setup.chain().vertex().getID()));
-        parts.put("getExternalResourceInfoProvider",
+        parts.put(
+                "getTaskKvStateRegistry",
+                new KvStateRegistry()
+                        .createTaskRegistry(Job.ID, setup.chain().vertex().getID()));
+        parts.put(
+                "getExternalResourceInfoProvider",
                 ExternalResourceInfoProvider.NO_EXTERNAL_RESOURCES);
-        parts.put("getOperatorCoordinatorEventGateway",
+        parts.put(
+                "getOperatorCoordinatorEventGateway",
                 Reflection.stub(TaskOperatorEventGateway.class, (method, arguments) -> null));
-        parts.put("getGlobalAggregateManager",
+        parts.put(
+                "getGlobalAggregateManager",
                 Reflection.stub(GlobalAggregateManager.class, (method, arguments) -> {
                     throw Failures.unsupported("the GlobalAggregateManager");
                 }));
@@ -119,8 +133,9 @@ final class Environments {
 
     private static Map<String, Future<?>> cachedFiles(JobGraph graph) {
         Map<String, Future<?>> files = new HashMap<>();
-        graph.getUserArtifacts().forEach((name, file) ->
-                files.put(name, CompletableFuture.completedFuture(new Path(file.filePath))));
+        graph.getUserArtifacts()
+                .forEach((name, file) -> files.put(
+                        name, CompletableFuture.completedFuture(new Path(file.filePath))));
         return files;
     }
 
@@ -143,7 +158,7 @@ final class Environments {
             case "createLocalRecoveryConfig" -> LocalRecoveryConfig.BACKUP_AND_RECOVERY_DISABLED;
             case "getSequentialChannelStateReader" -> SequentialChannelStateReader.NO_OP;
             case "getInputRescalingDescriptor", "getOutputRescalingDescriptor" ->
-                    InflightDataRescalingDescriptor.NO_RESCALE;
+                InflightDataRescalingDescriptor.NO_RESCALE;
             default -> null;
         });
     }

@@ -18,10 +18,11 @@ final class EventTime {
             "org.apache.flink.table.runtime.operators.wmassigners.WatermarkAssignerOperator";
     /** The union state in which the window aggregations of tables keep their watermark. */
     private static final String WATERMARK_STATE = "watermark";
+
     private static final Set<String> WATERMARK_FIELDS = Set.of("currentWatermark", "lastWatermark");
-    private static final boolean TIMERS_TAKE_A_RESTORED_WATERMARK =
-            Arrays.stream(InternalTimerService.class.getMethods())
-                    .anyMatch(method -> method.getName().equals("initializeWatermark"));
+    private static final boolean TIMERS_TAKE_A_RESTORED_WATERMARK = Arrays.stream(
+                    InternalTimerService.class.getMethods())
+            .anyMatch(method -> method.getName().equals("initializeWatermark"));
 
     private final Stage stage;
     private final Map<String, Long> whenOpened = new HashMap<>();
@@ -38,7 +39,8 @@ final class EventTime {
 
     void forget(Scheduler scheduler) throws Exception {
         StreamOperator<?> operator = stage.operator;
-        boolean isInState = stage.node.origin().userClass() == null && !whenOpened.isEmpty()
+        boolean isInState = stage.node.origin().userClass() == null
+                && !whenOpened.isEmpty()
                 && stage.states().names().contains(WATERMARK_STATE);
         if (!isInState) {
             whenOpened.forEach((field, time) -> Reflection.write(operator, field, time));
@@ -60,7 +62,9 @@ final class EventTime {
         Object combined = Reflection.readOrNull(stage.operator, "combinedWatermark");
         if (combined instanceof IndexedCombinedWatermarkStatus) {
             Object[] inputs = Reflection.read(combined, "partialWatermarks");
-            Reflection.write(stage.operator, "combinedWatermark",
+            Reflection.write(
+                    stage.operator,
+                    "combinedWatermark",
                     IndexedCombinedWatermarkStatus.forInputsCount(inputs.length));
         }
         for (Output<?> output : stage.outputs) {

@@ -38,7 +38,8 @@ public final class Failures {
             return new Failure(Failure.Kind.LOST, describe(thrown));
         }
         if (Failure.isOfHost(root)) {
-            return new Failure(Failure.Kind.INTERNAL,
+            return new Failure(
+                    Failure.Kind.INTERNAL,
                     "Stormglass has failed, not the job; please report it: " + describe(thrown));
         }
         return new Failure(Failure.Kind.EXCEPTION, describe(thrown));
@@ -82,8 +83,8 @@ public final class Failures {
 
     /** Without addresses and the working folder, and not too long. */
     public static String repeatable(String whole) {
-        String text = ADDRESS.matcher(whole).replaceAll("")
-                .replace(new File("").getAbsolutePath(), ".");
+        String text =
+                ADDRESS.matcher(whole).replaceAll("").replace(new File("").getAbsolutePath(), ".");
         return text.length() > MAX_CHARACTERS ? text.substring(0, MAX_CHARACTERS) + "..." : text;
     }
 

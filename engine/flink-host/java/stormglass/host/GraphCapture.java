@@ -108,7 +108,8 @@ public final class GraphCapture implements PipelineExecutorFactory {
                 .set(CoreOptions.DEFAULT_PARALLELISM, Chain.DEFAULT_PARALLELISM)
                 .set(DeploymentOptions.TARGET, "local")
                 .set(DeploymentOptions.ATTACHED, true);
-        given.fieldNames().forEachRemaining(key -> all.setString(key, given.get(key).asText()));
+        given.fieldNames()
+                .forEachRemaining(key -> all.setString(key, given.get(key).asText()));
         return all;
     }
 

@@ -124,7 +124,8 @@ final class Inputs {
         private void takeWatermark(Channel channel, Watermark watermark) throws Exception {
             int number = channels.indexOf(channel);
             if (watermark.getTimestamp() < Long.MAX_VALUE
-                    || !task.setup.job().hasIdleTables || Sandbox.isStepped()) {
+                    || !task.setup.job().hasIdleTables
+                    || Sandbox.isStepped()) {
                 valve.inputWatermark(watermark, number, afterValve);
                 return;
             }

@@ -40,6 +40,7 @@ final class Job {
     final JobGraph graph;
     /** Whether it is a script with a source that can become idle. */
     final boolean hasIdleTables;
+
     final List<Chain> chains = new ArrayList<>();
     private final JsonNode spec;
     private final StreamGraph streams;
@@ -61,14 +62,19 @@ final class Job {
         checkpointInterval =
                 checkpoints.isCheckpointingEnabled() ? checkpoints.getCheckpointInterval() : null;
         streams.getStreamNodes().forEach(node -> origins.put(node.getId(), Origin.find(node)));
-        connectors = Connectors.replace(streams, new Connectors.Spec(
-                spec.get("max_records").asLong(), GraphCapture.strings(spec.get("replaced")),
-                !spec.hasNonNull("script")));
+        connectors = Connectors.replace(
+                streams,
+                new Connectors.Spec(
+                        spec.get("max_records").asLong(),
+                        GraphCapture.strings(spec.get("replaced")),
+                        !spec.hasNonNull("script")));
         notes.addAll(connectors.notes);
-        hasIdleTables = spec.hasNonNull("script") && streams.getStreamNodes().stream().anyMatch(
-                node -> node.getOperatorFactory() instanceof SimpleOperatorFactory<?> factory
-                        && factory.getOperator() instanceof SourceFeed feed
-                        && feed.hasIdleTimeout());
+        hasIdleTables = spec.hasNonNull("script")
+                && streams.getStreamNodes().stream()
+                        .anyMatch(node -> node.getOperatorFactory()
+                                        instanceof SimpleOperatorFactory<?> factory
+                                && factory.getOperator() instanceof SourceFeed feed
+                                && feed.hasIdleTimeout());
         streams.getStreamNodes().forEach(Settings::refuseCoordinator);
         Settings.override(streams);
         graph = streams.getJobGraph(code.mainLoader(), ID);
@@ -77,8 +83,8 @@ final class Job {
     }
 
     ClassLoader newWorkerWithStaticsOfMain() throws Exception {
-        ClassLoader worker = code.newWorkerWithStaticsOfMain(loader ->
-                GraphCapture.runMain(spec, loader, pipeline -> {
+        ClassLoader worker = code.newWorkerWithStaticsOfMain(
+                loader -> GraphCapture.runMain(spec, loader, pipeline -> {
                     throw new GraphCapture.Stop();
                 }));
         Sandbox.takeFailure();
@@ -105,7 +111,8 @@ final class Job {
         for (var source : connectors.sources.entrySet()) {
             if (!source.getValue().topics().isEmpty()) {
                 List<Object> parts = connectors.partsFrom(source.getKey());
-                all.put(source.getValue().name(),
+                all.put(
+                        source.getValue().name(),
                         Samples.of(all.size(), parts, areProbes, isUnique));
             }
         }
@@ -127,13 +134,17 @@ final class Job {
 
     /** The protocol's JobGraph. */
     ObjectNode describe() {
-        ObjectNode job = Main.JSON.createObjectNode().put("name", graph.getName())
+        ObjectNode job = Main.JSON
+                .createObjectNode()
+                .put("name", graph.getName())
                 .put("checkpoint_interval_ms", checkpointInterval)
-                .put("watermark_interval_ms",
+                .put(
+                        "watermark_interval_ms",
                         streams.getExecutionConfig().getAutoWatermarkInterval())
                 .putPOJO("restart_options", Settings.restartOptions(streams))
                 .putPOJO("assumptions", assumptions)
-                .putPOJO("set_in_main", setInMain).putPOJO("notes", notes);
+                .putPOJO("set_in_main", setInMain)
+                .putPOJO("notes", notes);
         chains.forEach(chain -> chain.describe(job.withArray("chains").addObject()));
         ArrayNode sinks = job.putArray("sinks");
         for (JobSink sink : connectors.sinks) {
@@ -141,7 +152,9 @@ final class Job {
                     .filter(each -> each.indexOf(sink.node()) >= 0)
                     .findFirst()
                     .orElseThrow();
-            sinks.addObject().put("name", sink.name()).put("kind", Main.nameOf(sink.kind()))
+            sinks.addObject()
+                    .put("name", sink.name())
+                    .put("kind", Main.nameOf(sink.kind()))
                     .put("chain", chains.indexOf(chain))
                     .put("operator", chain.indexOf(sink.node()))
                     .putPOJO("transactions", sink.transactions());
@@ -155,8 +168,11 @@ final class Job {
         List<Edge> inputs = new ArrayList<>();
         for (JobEdge input : vertex.getInputs()) {
             int gate = inputs.size();
-            inputs.add(new Edge(vertices.indexOf(input.getSource().getProducer()), chains.size(),
-                    gate, Math.max(0, gates.get(gate).getTypeNumber() - 1),
+            inputs.add(new Edge(
+                    vertices.indexOf(input.getSource().getProducer()),
+                    chains.size(),
+                    gate,
+                    Math.max(0, gates.get(gate).getTypeNumber() - 1),
                     input.getDistributionPattern() == DistributionPattern.POINTWISE));
             edges.put(input.getSourceId(), inputs.get(gate));
         }
@@ -166,7 +182,8 @@ final class Job {
         String uid = nodes.get(0).stream().getTransformationUID();
         String name = source != null
                 ? source.name()
-                : connectors.names.unique(uid != null ? uid : nodes.get(0).origin().shortName());
+                : connectors.names.unique(
+                        uid != null ? uid : nodes.get(0).origin().shortName());
         return new Chain(name, vertex, nodes, inputs, source);
     }
 

@@ -28,8 +28,10 @@ final class Load {
 
     Load(JsonNode spec) throws IOException {
         this.spec = spec;
-        code = new JobCode(GraphCapture.strings(spec.get("class_path")),
-                spec.get("folder").asText(), GraphCapture.strings(spec.get("allowed")));
+        code = new JobCode(
+                GraphCapture.strings(spec.get("class_path")),
+                spec.get("folder").asText(),
+                GraphCapture.strings(spec.get("allowed")));
         if (spec.path("is_watched").asBoolean()) {
             code.watchWith(Watcher::watch);
         }
@@ -69,8 +71,12 @@ final class Load {
     private void plan(String text) throws Exception {
         Thread.currentThread().setContextClassLoader(code.mainLoader());
         GraphCapture.restartIds();
-        script = Script.plan(new Script.Spec(text, spec.at("/script/sink").textValue(), code,
-                GraphCapture.options(spec.get("options")), !spec.hasNonNull("script")));
+        script = Script.plan(new Script.Spec(
+                text,
+                spec.at("/script/sink").textValue(),
+                code,
+                GraphCapture.options(spec.get("options")),
+                !spec.hasNonNull("script")));
         job = new Job(code, script.graph(), spec, List.of());
         job.notes.addAll(script.notes);
     }

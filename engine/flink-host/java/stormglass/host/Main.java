@@ -113,10 +113,17 @@ public final class Main {
                 Sandbox.enter(Sandbox.job(), Sandbox.now(), 0);
                 yield WrittenFile.list(!Outlet.KEPT.containsValue(null), Failures::rootCause);
             }
-            case "samples" -> jobs.get(job).samples(
-                    request.get("are_probes").asBoolean(), request.path("unique_id").asInt(-1));
-            case "match" -> new Match(jobs.get(job),
-                    snapshots(request.get("snapshots")), snapshots(request.get("later"))).fates();
+            case "samples" ->
+                jobs.get(job)
+                        .samples(
+                                request.get("are_probes").asBoolean(),
+                                request.path("unique_id").asInt(-1));
+            case "match" ->
+                new Match(
+                                jobs.get(job),
+                                snapshots(request.get("snapshots")),
+                                snapshots(request.get("later")))
+                        .fates();
             default -> throw new IllegalArgumentException("unknown request " + request);
         };
     }
@@ -134,10 +141,15 @@ public final class Main {
 
     private static Map<String, ?> refusal(Failure failure) {
         String kind = nameOf(failure.kind);
-        return Map.of("Err", JSON.createObjectNode()
-                .putPOJO("kind", failure.refusal == null ? kind : Map.of(kind, failure.refusal))
-                .put("connector", failure.connector)
-                .put("operator", failure.operator).put("message", failure.getMessage()));
+        return Map.of(
+                "Err",
+                JSON.createObjectNode()
+                        .putPOJO(
+                                "kind",
+                                failure.refusal == null ? kind : Map.of(kind, failure.refusal))
+                        .put("connector", failure.connector)
+                        .put("operator", failure.operator)
+                        .put("message", failure.getMessage()));
     }
 
     /** The name of a constant in the protocol. */
@@ -177,7 +189,9 @@ public final class Main {
 
         /** Lines to append to an error. */
         String tail() {
-            return count == 0 ? "" : "\nIt printed:\n" + toString(StandardCharsets.UTF_8).strip();
+            return count == 0
+                    ? ""
+                    : "\nIt printed:\n" + toString(StandardCharsets.UTF_8).strip();
         }
     }
 }

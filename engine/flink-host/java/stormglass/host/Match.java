@@ -25,7 +25,14 @@ import stormglass.sandbox.Sandbox;
 /** Finds the fate of each state of a savepoint, by restoring it in scratch tasks of a job. */
 final class Match {
     /** The protocol's StateFate, the gravest last. */
-    private enum Fate { NEW, UNUSED, UNKNOWN, KEPT, UNCLAIMED, INCOMPATIBLE }
+    private enum Fate {
+        NEW,
+        UNUSED,
+        UNKNOWN,
+        KEPT,
+        UNCLAIMED,
+        INCOMPATIBLE
+    }
 
     private record Subject(String operator, OperatorID id, String state) {}
 
@@ -35,6 +42,7 @@ final class Match {
     private final List<Snapshot> savepoint;
     /** The snapshots that the new job has taken, if it has run. */
     private final List<Snapshot> later;
+
     private final Map<Subject, Finding> findings = new LinkedHashMap<>();
     private final Map<Subject, List<String>> contents = new HashMap<>();
 
@@ -56,10 +64,12 @@ final class Match {
         }
         ArrayNode fates = Main.JSON.createArrayNode();
         findings.forEach((subject, finding) -> fates.addObject()
-                .put("operator", subject.operator).put("state", subject.state)
+                .put("operator", subject.operator)
+                .put("state", subject.state)
                 .put("id", subject.id.toString())
                 .putPOJO("contents", contents.getOrDefault(subject, List.of()))
-                .put("fate", Main.nameOf(finding.fate)).put("reason", finding.reason));
+                .put("fate", Main.nameOf(finding.fate))
+                .put("reason", finding.reason));
         return fates;
     }
 
@@ -75,7 +85,9 @@ final class Match {
                         ? "it has no uid, and its generated id changes with the graph"
                         : "no operator of the new job has the uid " + uid;
                 if (!claimed.contains(old.id())) {
-                    snapshot.parts().get(old.id()).names()
+                    snapshot.parts()
+                            .get(old.id())
+                            .names()
                             .forEach(name -> note(old, name, Fate.UNCLAIMED, reason));
                 }
             }
@@ -124,7 +136,7 @@ final class Match {
             return;
         }
         stage.states().contents().forEach((name, values) -> contents.computeIfAbsent(
-                new Subject(node.label(), node.id(), name), it -> new ArrayList<>())
+                        new Subject(node.label(), node.id(), name), it -> new ArrayList<>())
                 .addAll(values));
         Set<String> asked = stage.states().askedNames();
         for (String name : old) {
@@ -177,7 +189,9 @@ final class Match {
     }
 
     private void note(Chain.Node node, String state, Fate fate, String reason) {
-        findings.merge(new Subject(node.label(), node.id(), state), new Finding(fate, reason),
+        findings.merge(
+                new Subject(node.label(), node.id(), state),
+                new Finding(fate, reason),
                 BinaryOperator.maxBy(Comparator.comparing(Finding::fate)));
     }
 }

@@ -19,8 +19,15 @@ record Origin(String name, Class<?> userClass, boolean keepsOffsets) {
     private static final int MAX_DEPTH = 4;
     /** The fields by which Flink's factories, operators and adapters hold the user's objects. */
     private static final List<String> HOLDERS = List.of(
-            "operator", "userFunction", "wrappedFunction", "asyncFunction", "sink", "source",
-            "windowStateDescriptor", "aggFunction", "reduceFunction");
+            "operator",
+            "userFunction",
+            "wrappedFunction",
+            "asyncFunction",
+            "sink",
+            "source",
+            "windowStateDescriptor",
+            "aggFunction",
+            "reduceFunction");
     /** The planner of tables counts on from job to job. */
     private static final Pattern PLANNER_NUMBER = Pattern.compile("\\[\\d+]|\\$\\d+(?=\\*)");
 
@@ -59,7 +66,8 @@ record Origin(String name, Class<?> userClass, boolean keepsOffsets) {
         }
         return JobCode.isUsers(holder.getClass())
                 ? Stream.of(holder.getClass())
-                : HOLDERS.stream().flatMap(field ->
-                        userClasses(Reflection.readOrNull(holder, field), depth + 1));
+                : HOLDERS.stream()
+                        .flatMap(field ->
+                                userClasses(Reflection.readOrNull(holder, field), depth + 1));
     }
 }

@@ -43,8 +43,9 @@ final class Outlet {
             case "getNumTargetKeyGroups" -> keyGroups;
             case "emitRecord" -> send((ByteBuffer) given[0], receivers[(int) given[1]]);
             case "broadcastRecord" -> send((ByteBuffer) given[0], receivers);
-            case "broadcastEvent" -> throw Failures.unsupported(
-                    "the event " + given[0].getClass().getSimpleName() + " between tasks");
+            case "broadcastEvent" ->
+                throw Failures.unsupported(
+                        "the event " + given[0].getClass().getSimpleName() + " between tasks");
             default -> null;
         });
     }
@@ -67,8 +68,12 @@ final class Outlet {
     }
 
     private byte[] keep(byte[] record) {
-        ByteBuffer ticket = ByteBuffer.allocate(1 + 2 * Long.BYTES).put(TAG_OF_TICKET)
-                .putLong(Sandbox.callSeed()).putInt(edge.to()).putInt(effects.tickets++).flip();
+        ByteBuffer ticket = ByteBuffer.allocate(1 + 2 * Long.BYTES)
+                .put(TAG_OF_TICKET)
+                .putLong(Sandbox.callSeed())
+                .putInt(edge.to())
+                .putInt(effects.tickets++)
+                .flip();
         KEPT.put(ticket, record);
         return ticket.array();
     }
@@ -96,8 +101,12 @@ final class Outlet {
 
     private Void send(byte[] bytes, String text, Long watermark, int... subtasks) {
         for (int subtask : subtasks) {
-            effects.add("sent").put("chain", edge.to()).put("gate", edge.gate())
-                    .put("subtask", subtask).put("bytes", bytes).put("text", text)
+            effects.add("sent")
+                    .put("chain", edge.to())
+                    .put("gate", edge.gate())
+                    .put("subtask", subtask)
+                    .put("bytes", bytes)
+                    .put("text", text)
                     .put("watermark", watermark);
         }
         return null;

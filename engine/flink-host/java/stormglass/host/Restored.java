@@ -28,7 +28,9 @@ import stormglass.host.Snapshot.Progress;
  * chain. Without a restore, `checkpoint` is null.
  */
 record Restored(
-        int[] keyGroups, Long checkpoint, Map<OperatorID, OperatorSubtaskState> states,
+        int[] keyGroups,
+        Long checkpoint,
+        Map<OperatorID, OperatorSubtaskState> states,
         Progress progress) {
     static Restored nothing(Job job) {
         int[] keyGroups = job.chains.stream().mapToInt(Chain::maxParallelism).toArray();
@@ -36,7 +38,8 @@ record Restored(
     }
 
     static Restored checkpoint(Deployment place, Snapshot own, Collection<Snapshot> all) {
-        List<Snapshot> siblings = new ArrayList<>(all.stream().filter(own::isSiblingOf).toList());
+        List<Snapshot> siblings =
+                new ArrayList<>(all.stream().filter(own::isSiblingOf).toList());
         siblings.add(own);
         var states = deal(own.chain(), place, own.keyGroups(), siblings);
         int[] keyGroups = own.task().restored().keyGroups();
@@ -45,7 +48,8 @@ record Restored(
 
     static Restored savepoint(Job job, Deployment place, List<Snapshot> all) {
         Chain chain = job.chains.get(place.chain());
-        int[] keyGroups = job.chains.stream().mapToInt(each -> keyGroups(each, all)).toArray();
+        int[] keyGroups =
+                job.chains.stream().mapToInt(each -> keyGroups(each, all)).toArray();
         long id = all.get(0).checkpoint();
         var states = deal(chain, place, keyGroups[place.chain()], all);
         return new Restored(keyGroups, id, states, progress(job, chain, all));
@@ -63,7 +67,8 @@ record Restored(
 
     /** The id under which an operator finds its state: that of `setUidHash` comes first. */
     static OperatorID claimedId(Chain.Node node, List<Snapshot> all) {
-        return node.ids().getUserDefinedOperatorID()
+        return node.ids()
+                .getUserDefinedOperatorID()
                 .filter(id -> !holders(id, all).isEmpty())
                 .orElse(node.id());
     }
@@ -77,15 +82,21 @@ record Restored(
         List<Snapshot> old = holders(claimedId(chain.nodes().get(0), all), all);
         if (old.isEmpty() && chain.source() != null) {
             // The cluster's readers find their offsets by name.
-            old = all.stream().filter(each -> each.chain().name().equals(chain.name())).toList();
+            old = all.stream()
+                    .filter(each -> each.chain().name().equals(chain.name()))
+                    .toList();
         }
         Progress progress = new Progress();
-        old.forEach(snapshot -> snapshot.progress().offsets.forEach((partition, offset) ->
-                progress.offsets.merge(partition, offset, Math::max)));
+        old.forEach(snapshot -> snapshot.progress()
+                .offsets
+                .forEach((partition, offset) ->
+                        progress.offsets.merge(partition, offset, Math::max)));
         if (old.isEmpty()) {
             return progress;
         }
-        old.stream().map(snapshot -> snapshot.progress().position).filter(Objects::nonNull)
+        old.stream()
+                .map(snapshot -> snapshot.progress().position)
+                .filter(Objects::nonNull)
                 .forEach(position -> progress.position = position.inSavepoint());
         progress.hasEnded = old.stream().allMatch(snapshot -> snapshot.progress().hasEnded);
         progress.endedInputs.addAll(old.get(0).progress().endedInputs);
@@ -133,9 +144,10 @@ record Restored(
     /** Of two snapshots of a subtask, the later one counts. */
     private static List<OperatorSubtaskState> bySubtask(OperatorID id, List<Snapshot> holders) {
         int count = holders.isEmpty() ? 0 : holders.get(0).deployment().subtasks();
-        List<OperatorSubtaskState> states =
-                new ArrayList<>(Collections.nCopies(count, OperatorSubtaskState.builder().build()));
-        holders.forEach(old -> states.set(old.deployment().subtask(), old.parts().get(id).state()));
+        List<OperatorSubtaskState> states = new ArrayList<>(
+                Collections.nCopies(count, OperatorSubtaskState.builder().build()));
+        holders.forEach(old ->
+                states.set(old.deployment().subtask(), old.parts().get(id).state()));
         return states;
     }
 
@@ -167,26 +179,32 @@ record Restored(
             List<OperatorSubtaskState> old,
             Function<OperatorSubtaskState, Collection<OperatorStateHandle>> kind,
             Deployment place) {
-        List<List<OperatorStateHandle>> handles = old.stream().map(kind).map(List::copyOf).toList();
+        List<List<OperatorStateHandle>> handles =
+                old.stream().map(kind).map(List::copyOf).toList();
         if (handles.stream().allMatch(List::isEmpty)) {
             return StateObjectCollection.empty();
         }
-        List<OperatorStateHandle> own = new ArrayList<>(RoundRobinOperatorStateRepartitioner
-                .INSTANCE.repartitionState(copies(handles), old.size(), place.subtasks())
-                .get(place.subtask()));
+        List<OperatorStateHandle> own =
+                new ArrayList<>(RoundRobinOperatorStateRepartitioner.INSTANCE
+                        .repartitionState(copies(handles), old.size(), place.subtasks())
+                        .get(place.subtask()));
         // Flink orders them by the hashes of their random names.
-        List<?> files = handles.stream().flatMap(List::stream)
-                .map(OperatorStateHandle::getDelegateStateHandle).toList();
+        List<?> files = handles.stream()
+                .flatMap(List::stream)
+                .map(OperatorStateHandle::getDelegateStateHandle)
+                .toList();
         own.sort(Comparator.comparingInt(it -> files.indexOf(it.getDelegateStateHandle())));
         return new StateObjectCollection<>(own);
     }
 
     /** The repartitioner changes the handles that it gets. */
     private static List<List<OperatorStateHandle>> copies(List<List<OperatorStateHandle>> handles) {
-        Function<OperatorStateHandle, OperatorStateHandle> copy = handle ->
-                new OperatorStreamStateHandle(
+        Function<OperatorStateHandle, OperatorStateHandle> copy =
+                handle -> new OperatorStreamStateHandle(
                         new HashMap<>(handle.getStateNameToPartitionOffsets()),
                         handle.getDelegateStateHandle());
-        return handles.stream().map(subtask -> subtask.stream().map(copy).toList()).toList();
+        return handles.stream()
+                .map(subtask -> subtask.stream().map(copy).toList())
+                .toList();
     }
 }

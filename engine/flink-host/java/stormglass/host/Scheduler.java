@@ -41,10 +41,10 @@ final class Scheduler extends TaskMailboxImpl {
             case "getCurrentProcessingTime" -> Sandbox.now();
             case "isTerminated" -> true;
             case "registerTimer" ->
-                    new Schedule((ProcessingTimeCallback) arguments[1], 0).at((long) arguments[0]);
+                new Schedule((ProcessingTimeCallback) arguments[1], 0).at((long) arguments[0]);
             case "scheduleAtFixedRate", "scheduleWithFixedDelay" ->
-                    new Schedule((ProcessingTimeCallback) arguments[0], (long) arguments[2])
-                            .at(Sandbox.now() + (long) arguments[1]);
+                new Schedule((ProcessingTimeCallback) arguments[0], (long) arguments[2])
+                        .at(Sandbox.now() + (long) arguments[1]);
             default -> null;
         });
     }

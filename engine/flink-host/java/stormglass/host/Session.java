@@ -19,8 +19,12 @@ import stormglass.sql.Lookup;
 final class Session {
     /** The protocol's SessionMode. */
     record Mode(
-            boolean usesRocksDb, boolean sharesStaticsOfMain, boolean isTraced,
-            boolean fencesZombies, boolean isStepped, boolean keepsState) {
+            boolean usesRocksDb,
+            boolean sharesStaticsOfMain,
+            boolean isTraced,
+            boolean fencesZombies,
+            boolean isStepped,
+            boolean keepsState) {
         static final Mode PLAIN = parse(Main.JSON.createObjectNode());
 
         static Mode parse(JsonNode request) {
@@ -46,6 +50,7 @@ final class Session {
     private final List<Task> fenced = new ArrayList<>();
     /** The attempt of the newest generation, by chain and subtask. */
     private final Map<List<Integer>, Task> newest = new LinkedHashMap<>();
+
     private final Map<Long, Task> tasks = new HashMap<>();
     private final Map<Long, Snapshot> snapshots = new LinkedHashMap<>();
 
@@ -94,10 +99,13 @@ final class Session {
             case "read" -> task.read(SourceInput.parse(call));
             case "watermark", "last_watermark" -> task.emitWatermark(!action.equals("watermark"));
             case "end" -> task.endSource();
-            case "receive" -> task.receive(call.get("gate").asInt(), call.get("subtask").asInt(),
-                    Base64.getDecoder().decode(call.get("bytes").asText()));
+            case "receive" ->
+                task.receive(
+                        call.get("gate").asInt(),
+                        call.get("subtask").asInt(),
+                        Base64.getDecoder().decode(call.get("bytes").asText()));
             case "snapshot" ->
-                    snapshots.put(call.get("snapshot").asLong(), task.snapshot(checkpoint));
+                snapshots.put(call.get("snapshot").asLong(), task.snapshot(checkpoint));
             case "completed" -> task.completed(checkpoint);
             case "aborted" -> task.aborted(checkpoint);
             default -> throw new IllegalArgumentException("unknown action " + action);
@@ -107,8 +115,11 @@ final class Session {
 
     /** Those that were taken in this session; a twin may have only some. */
     List<Snapshot> snapshots(List<Long> numbers) {
-        return Stream.ofNullable(numbers).flatMap(List::stream)
-                .map(snapshots::get).filter(Objects::nonNull).toList();
+        return Stream.ofNullable(numbers)
+                .flatMap(List::stream)
+                .map(snapshots::get)
+                .filter(Objects::nonNull)
+                .toList();
     }
 
     /** As Flink does at the end of a bounded job. A sink may write its last lines only then. */
@@ -122,7 +133,8 @@ final class Session {
     }
 
     void close() {
-        for (Task task : Stream.concat(fenced.stream(), running.values().stream()).toList()) {
+        for (Task task :
+                Stream.concat(fenced.stream(), running.values().stream()).toList()) {
             Sandbox.enter(task.setup.job().code, Sandbox.now(), 0);
             task.dispose();
             Sandbox.leave();
@@ -160,7 +172,8 @@ final class Session {
             RunFolder.restoreFilesOfLoad();
         }
         Task superseded = call.path("is_superseded").asBoolean()
-                ? task : newest.put(List.of(slot.chain, slot.subtask), task);
+                ? task
+                : newest.put(List.of(slot.chain, slot.subtask), task);
         if (superseded != null) {
             superseded.attempt.isSuperseded = true;
         }

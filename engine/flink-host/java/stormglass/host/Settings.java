@@ -21,8 +21,8 @@ import stormglass.sandbox.Reflection;
 
 /** Refuses the features of a graph that are not covered, and overrides those of the cluster. */
 final class Settings {
-    private static final List<String> OPTIONS_OF_THE_CLUSTER = List.of(
-            "state.", "execution.checkpointing.", "taskmanager.", "metrics.latency.");
+    private static final List<String> OPTIONS_OF_THE_CLUSTER =
+            List.of("state.", "execution.checkpointing.", "taskmanager.", "metrics.latency.");
     private static final String RESTARTS = "restart-strategy";
 
     private Settings() {}
@@ -90,27 +90,50 @@ final class Settings {
             return options;
         }
         Object own = Reflection.read(graph.getExecutionConfig(), "restartStrategyConfiguration");
-        String[] names = switch (own.getClass().getSimpleName()) {
-            case "NoRestartStrategyConfiguration" -> new String[] {"none"};
-            case "FixedDelayRestartStrategyConfiguration" -> new String[] {"fixed-delay",
-                "attempts", "restartAttempts", "delay", "delayBetweenAttemptsInterval"};
-            case "FailureRateRestartStrategyConfiguration" -> new String[] {"failure-rate",
-                "max-failures-per-interval", "maxFailureRate",
-                "failure-rate-interval", "failureInterval",
-                "delay", "delayBetweenAttemptsInterval"};
-            case "ExponentialDelayRestartStrategyConfiguration" -> new String[] {
-                "exponential-delay", "initial-backoff", "initialBackoff",
-                "max-backoff", "maxBackoff", "backoff-multiplier", "backoffMultiplier",
-                "reset-backoff-threshold", "resetBackoffThreshold",
-                "jitter-factor", "jitterFactor"};
-            default -> null;
-        };
+        String[] names =
+                switch (own.getClass().getSimpleName()) {
+                    case "NoRestartStrategyConfiguration" -> new String[] {"none"};
+                    case "FixedDelayRestartStrategyConfiguration" ->
+                        new String[] {
+                            "fixed-delay",
+                            "attempts",
+                            "restartAttempts",
+                            "delay",
+                            "delayBetweenAttemptsInterval"
+                        };
+                    case "FailureRateRestartStrategyConfiguration" ->
+                        new String[] {
+                            "failure-rate",
+                            "max-failures-per-interval",
+                            "maxFailureRate",
+                            "failure-rate-interval",
+                            "failureInterval",
+                            "delay",
+                            "delayBetweenAttemptsInterval"
+                        };
+                    case "ExponentialDelayRestartStrategyConfiguration" ->
+                        new String[] {
+                            "exponential-delay",
+                            "initial-backoff",
+                            "initialBackoff",
+                            "max-backoff",
+                            "maxBackoff",
+                            "backoff-multiplier",
+                            "backoffMultiplier",
+                            "reset-backoff-threshold",
+                            "resetBackoffThreshold",
+                            "jitter-factor",
+                            "jitterFactor"
+                        };
+                    default -> null;
+                };
         if (names != null) {
             // The type comes first, then each option with its field.
             options.put(RESTARTS + ".type", names[0]);
             for (int at = 1; at < names.length; at += 2) {
                 Object value = Reflection.read(own, names[at + 1]);
-                options.put(String.join(".", RESTARTS, names[0], names[at]),
+                options.put(
+                        String.join(".", RESTARTS, names[0], names[at]),
                         value instanceof Duration time ? time.toMillis() + " ms" : "" + value);
             }
         }
@@ -120,7 +143,8 @@ final class Settings {
     private static boolean alignsWatermarks(StreamNode node) {
         return node.getOperatorFactory() instanceof SourceOperatorFactory<?> source
                 && Reflection.<WatermarkStrategy<?>>read(source, "watermarkStrategy")
-                        .getAlignmentParameters().isEnabled();
+                        .getAlignmentParameters()
+                        .isEnabled();
     }
 
     /** Leaves aligned checkpoints without a storage, and nothing that needs a thread. */

@@ -10,7 +10,10 @@ import stormglass.connectors.LiveSource;
 
 /** The snapshot of a task. */
 record Snapshot(
-        Task.Setup task, long checkpoint, long time, Map<OperatorID, Part> parts,
+        Task.Setup task,
+        long checkpoint,
+        long time,
+        Map<OperatorID, Part> parts,
         Progress progress) {
     /** The state of an operator, the names in it, and those that it has asked for. */
     record Part(OperatorSubtaskState state, Set<String> names, Set<String> asked) {}

@@ -49,11 +49,17 @@ final class SourceInput {
     static SourceRecord parse(JsonNode record) throws IOException {
         List<SourceRecord.Header> headers = new ArrayList<>();
         for (JsonNode pair : record.path("headers")) {
-            headers.add(new SourceRecord.Header(pair.get(0).asText(), pair.get(1).binaryValue()));
+            headers.add(
+                    new SourceRecord.Header(pair.get(0).asText(), pair.get(1).binaryValue()));
         }
-        return new SourceRecord(record.get("topic").asText(), record.get("partition").asInt(),
-                record.get("offset").asLong(), record.get("timestamp").asLong(),
-                record.path("key").binaryValue(), record.path("value").binaryValue(), headers);
+        return new SourceRecord(
+                record.get("topic").asText(),
+                record.get("partition").asInt(),
+                record.get("offset").asLong(),
+                record.get("timestamp").asLong(),
+                record.path("key").binaryValue(),
+                record.path("value").binaryValue(),
+                headers);
     }
 
     /** Takes a record, unless the restored offset is beyond it. */

@@ -58,6 +58,7 @@ final class Stage {
     boolean isOff;
     /** Null unless the task is traced, as is `drawnFields`. */
     EventTime eventTime;
+
     Fields.Drawn drawnFields;
     private final StreamOperatorWrapper<?, ?> wrapper;
     private final Effects effects;
@@ -65,11 +66,13 @@ final class Stage {
     private final JobSink sink;
     /** An interval join without side outputs drops late records, and has no metric for them. */
     private final boolean dropsUncounted;
+
     private final boolean isEndless;
     private boolean hasFinished;
     private boolean hasHadRecord;
     /** Its snapshots since it has finished, and the one with which Flink would have closed it. */
     private final Map<Long, Snapshot.Part> lastParts = new HashMap<>();
+
     private Snapshot.Part finalPart;
     private Counter lateRecords = new SimpleCounter();
 
@@ -122,8 +125,9 @@ final class Stage {
             throws Exception {
         hasHadRecord = true;
         JobSink.Row row = sink == null ? null : sink.row(operator, record);
-        if (dropsUncounted && timerServices().stream()
-                .anyMatch(timers -> record.getTimestamp() < timers.currentWatermark())) {
+        if (dropsUncounted
+                && timerServices().stream()
+                        .anyMatch(timers -> record.getTimestamp() < timers.currentWatermark())) {
             lateRecords.inc();
         }
         by.accept(record);
@@ -145,8 +149,11 @@ final class Stage {
             return finalPart;
         }
         int earlierRecords = effects.deferredRecords();
-        OperatorSnapshotFutures parts = operator.snapshotState(id, Sandbox.now(),
-                CheckpointOptions.forCheckpointWithDefaultLocation(), Backends.newStorage());
+        OperatorSnapshotFutures parts = operator.snapshotState(
+                id,
+                Sandbox.now(),
+                CheckpointOptions.forCheckpointWithDefaultLocation(),
+                Backends.newStorage());
         OperatorSubtaskState state = OperatorSubtaskState.builder()
                 .setManagedKeyedState(written(parts.getKeyedStateManagedFuture()))
                 .setRawKeyedState(written(parts.getKeyedStateRawFuture()))
@@ -249,10 +256,10 @@ final class Stage {
 
     /** Flink leaves the order of timers of the same time open. Here no restore changes it. */
     private void orderTimers() {
-        PriorityComparator<InternalTimer<?, ?>> order = Comparator
-                .<InternalTimer<?, ?>>comparingLong(InternalTimer::getTimestamp)
-                .thenComparingInt(timer -> timer.getKey().hashCode())
-                .thenComparingInt(timer -> timer.getNamespace().hashCode())::compare;
+        PriorityComparator<InternalTimer<?, ?>> order =
+                Comparator.<InternalTimer<?, ?>>comparingLong(InternalTimer::getTimestamp)
+                        .thenComparingInt(timer -> timer.getKey().hashCode())
+                        .thenComparingInt(timer -> timer.getNamespace().hashCode())::compare;
         for (HeapPriorityQueue<TimerHeapInternalTimer<?, ?>> queue : timerQueues()) {
             var restored = CollectionUtil.iteratorToList(queue.iterator());
             restored.forEach(queue::remove);
@@ -275,8 +282,9 @@ final class Stage {
     }
 
     void traceAlteredStates() {
-        states().alterations().forEach((name, text) ->
-                effects.field("altered_states", index, new Fields.Shown(name, false, text)));
+        states().alterations()
+                .forEach((name, text) -> effects.field(
+                        "altered_states", index, new Fields.Shown(name, false, text)));
     }
 
     void traceUses() {

@@ -53,14 +53,18 @@ final class States {
     }
 
     Set<String> askedNames() {
-        return union(map(keyed, "keyValueStatesByName"), map(unkeyed, "accessedStatesByName"),
-                map(unkeyed, "accessedBroadcastStatesByName"), offsets);
+        return union(
+                map(keyed, "keyValueStatesByName"),
+                map(unkeyed, "accessedStatesByName"),
+                map(unkeyed, "accessedBroadcastStatesByName"),
+                offsets);
     }
 
     /** In milliseconds. */
     Stream<Long> timesToLive() {
         return map(keyed, "keyValueStatesByName").values().stream()
-                .map(state -> Reflection.<Long>readOrNull(state, "ttl")).filter(Objects::nonNull);
+                .map(state -> Reflection.<Long>readOrNull(state, "ttl"))
+                .filter(Objects::nonNull);
     }
 
     /** By state on the heap, each value and each key as JSON. */
@@ -85,7 +89,8 @@ final class States {
 
     void serializeEachValue() {
         forEachValue((name, value, serializer) -> ThrowingRunnable.unchecked(
-                () -> serializer.serialize(value, new DataOutputSerializer(1))).run());
+                        () -> serializer.serialize(value, new DataOutputSerializer(1)))
+                .run());
     }
 
     private void forEachValue(TriConsumer<String, Object, TypeSerializer<Object>> visitor) {
@@ -93,10 +98,12 @@ final class States {
             visitor.accept(name, entry.getState(), table.getStateSerializer());
             visitor.accept(name, entry.getKey(), table.getKeySerializer());
         }));
-        lists().forEach((name, list) -> list.get().forEach(value -> visitor.accept(
-                name, value, list.getStateMetaInfo().getPartitionStateSerializer())));
-        broadcasts().forEach((name, map) -> map.entries().forEach(entry -> visitor.accept(
-                name, entry.getValue(), map.getStateMetaInfo().getValueSerializer())));
+        lists().forEach((name, list) -> list.get()
+                .forEach(value -> visitor.accept(
+                        name, value, list.getStateMetaInfo().getPartitionStateSerializer())));
+        broadcasts().forEach((name, map) -> map.entries()
+                .forEach(entry -> visitor.accept(
+                        name, entry.getValue(), map.getStateMetaInfo().getValueSerializer())));
     }
 
     private Map<String, StateTable<Object, ?, Object>> tables() {

@@ -47,7 +47,10 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
 
     /** All that a task is made from. */
     record Setup(
-            Job job, Deployment deployment, Session.Mode mode, ClassLoader loader,
+            Job job,
+            Deployment deployment,
+            Session.Mode mode,
+            ClassLoader loader,
             Restored restored) {
         Chain chain() {
             return job.chains.get(deployment.chain());
@@ -69,6 +72,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
     private final List<Deployment> places = new ArrayList<>();
     /** That of the last TaskCall. */
     long delay;
+
     private Progress progress;
     private Inputs inputs;
     private SourceInput source;
@@ -78,8 +82,11 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
 
     private Task(Setup setup, Scheduler scheduler, List<Outlet> outlets, Effects effects)
             throws Exception {
-        super(Environments.create(setup, outlets), scheduler.timerService(),
-                (thread, thrown) -> Failures.failTask(thrown), StreamTaskActionExecutor.IMMEDIATE,
+        super(
+                Environments.create(setup, outlets),
+                scheduler.timerService(),
+                (thread, thrown) -> Failures.failTask(thrown),
+                StreamTaskActionExecutor.IMMEDIATE,
                 scheduler);
         this.setup = setup;
         this.scheduler = scheduler;
@@ -206,10 +213,19 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         }
         Snapshot snapshot = new Snapshot(setup, checkpoint, Sandbox.now(), parts, progress.copy());
         effects.put("size", snapshot.size());
-        effects.put("ttl", stages.stream().flatMap(stage -> stage.states().timesToLive())
-                .min(Long::compare).orElse(null));
-        effects.put("keyed_timer_in", stages.stream().flatMap(it -> it.processingTimers().stream())
-                .min(Long::compare).map(time -> time - Sandbox.now()).orElse(null));
+        effects.put(
+                "ttl",
+                stages.stream()
+                        .flatMap(stage -> stage.states().timesToLive())
+                        .min(Long::compare)
+                        .orElse(null));
+        effects.put(
+                "keyed_timer_in",
+                stages.stream()
+                        .flatMap(it -> it.processingTimers().stream())
+                        .min(Long::compare)
+                        .map(time -> time - Sandbox.now())
+                        .orElse(null));
         return snapshot;
     }
 
@@ -251,8 +267,8 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         }
         Thread.currentThread().setContextClassLoader(setup.loader);
         // As in Flink, a failure of a cancelled task has no effect.
-        IOUtils.closeAllQuietly(this::cancel, () -> cleanUp(null),
-                getEnvironment().getMemoryManager()::shutdown);
+        IOUtils.closeAllQuietly(
+                this::cancel, () -> cleanUp(null), getEnvironment().getMemoryManager()::shutdown);
         Sandbox.switchTo(null);
     }
 
@@ -274,8 +290,9 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
     }
 
     private boolean isKeyOf(Deployment place, Object key) {
-        return place.subtask() == KeyGroupRangeAssignment.assignKeyToParallelOperator(
-                key, setup.keyGroups(), place.subtasks());
+        return place.subtask()
+                == KeyGroupRangeAssignment.assignKeyToParallelOperator(
+                        key, setup.keyGroups(), place.subtasks());
     }
 
     private void connect(Deployment place) throws Exception {
@@ -327,8 +344,10 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
     @Override
     protected void init() {
         Map<OperatorID, StreamOperatorWrapper<?, ?>> wrappers = new HashMap<>();
-        operatorChain.getAllOperators().forEach(wrapper ->
-                wrappers.put(wrapper.getStreamOperator().getOperatorID(), wrapper));
+        operatorChain
+                .getAllOperators()
+                .forEach(wrapper ->
+                        wrappers.put(wrapper.getStreamOperator().getOperatorID(), wrapper));
         for (Chain.Node node : setup.chain().nodes()) {
             Stage stage = new Stage(this, node, wrappers.get(node.id()));
             stage.isOff = areOperatorsOff;
@@ -351,7 +370,8 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
                 outlets.get(index).attach(writer, tap, isWithinSink);
             } else {
                 Object next = Reflection.read(output, "input");
-                stages.stream().filter(to -> to.operator == next)
+                stages.stream()
+                        .filter(to -> to.operator == next)
                         .forEach(to -> to.attach(output, tap));
             }
         }
@@ -364,8 +384,13 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
             Sandbox.used(Influence.CLOCK);
             return Sandbox.now() - (setup.mode.keepsState() ? delay : 0);
         };
-        return new StreamTaskStateInitializerImpl(getEnvironment(), backend, metrics, clock,
-                InternalTimeServiceManagerImpl::create, () -> false);
+        return new StreamTaskStateInitializerImpl(
+                getEnvironment(),
+                backend,
+                metrics,
+                clock,
+                InternalTimeServiceManagerImpl::create,
+                () -> false);
     }
 
     @Override

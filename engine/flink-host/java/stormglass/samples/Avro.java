@@ -11,7 +11,8 @@ record Avro(Values values, Object encoder) {
     static final byte[] HEADER = {0, 0, 0, 0, 1};
 
     static byte[] encode(Object schema, Values values, byte[] header) throws Exception {
-        Class<?> factory = schema.getClass().getClassLoader()
+        Class<?> factory = schema.getClass()
+                .getClassLoader()
                 .loadClass(schema.getClass().getPackageName() + ".io.EncoderFactory");
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         bytes.write(header);
@@ -23,8 +24,10 @@ record Avro(Values values, Object encoder) {
     private void write(String name, Object schema, int depth) {
         boolean isTime = ("" + send(schema, "getProp", "logicalType")).contains("timestamp");
         switch (typeOf(schema)) {
-            case "RECORD" -> list(schema, "getFields")
-                    .forEach(field -> write(send(field, "name"), send(field, "schema"), depth + 1));
+            case "RECORD" ->
+                list(schema, "getFields")
+                        .forEach(field ->
+                                write(send(field, "name"), send(field, "schema"), depth + 1));
             case "UNION" -> {
                 List<?> branches = list(schema, "getTypes");
                 // A null ends a type that contains itself.
@@ -34,7 +37,10 @@ record Avro(Values values, Object encoder) {
                 write(name, branches.get(branch), depth);
             }
             case "ENUM" ->
-                send(encoder, "writeEnum", values.row() % list(schema, "getEnumSymbols").size());
+                send(
+                        encoder,
+                        "writeEnum",
+                        values.row() % list(schema, "getEnumSymbols").size());
             case "STRING", "BYTES" -> send(encoder, "writeString", values.text(name));
             case "INT" -> send(encoder, "writeLong", values.number(name, false));
             case "LONG" -> send(encoder, "writeLong", values.number(isTime ? "time" : name, true));
@@ -43,7 +49,7 @@ record Avro(Values values, Object encoder) {
             case "BOOLEAN" -> send(encoder, "writeBoolean", values.row() % 3 > 0);
             case "FIXED" -> send(encoder, "writeFixed", new byte[send(schema, "getFixedSize")]);
             case "ARRAY", "MAP" -> send(encoder, "writeArrayEnd");
-            default -> { }
+            default -> {}
         }
     }
 

@@ -21,6 +21,7 @@ import stormglass.sandbox.Sandbox;
 final class Field {
     /** Marks are numbers, because a job may parse a text as one. */
     private static final int FIRST_MARK = 1_234_500_000;
+
     private static final Pattern MARK = Pattern.compile("12345\\d{5}");
     private static final Pattern KEY = Pattern.compile("\\W*#(" + MARK + ")");
     private static final int MAX_CONSTANTS = 8;
@@ -33,6 +34,7 @@ final class Field {
     final Map<String, Boolean> members = new LinkedHashMap<>();
     /** The texts with which the job has compared it. */
     final List<String> constants = new ArrayList<>();
+
     Class<?> type = String.class;
     boolean isArray;
     /** Writes a text that its parser takes, given its name; null if no parser has got it. */
@@ -63,19 +65,25 @@ final class Field {
             return ofJson(new String(bytes, UTF_8));
         } else if (value instanceof Map<?, ?> map) {
             // A cache can be large, and can hold records.
-            return map.keySet().stream().limit(MAX_KEYS)
+            return map.keySet().stream()
+                    .limit(MAX_KEYS)
                     .filter(key -> key instanceof String text && text.startsWith("#"))
-                    .findFirst().map(Field::ofJson).orElse(null);
+                    .findFirst()
+                    .map(Field::ofJson)
+                    .orElse(null);
         } else if (value instanceof List<?> list) {
             return list.isEmpty() ? null : ofJson(list.get(0));
-        } else if (value == null || value.getClass().getClassLoader() == null
+        } else if (value == null
+                || value.getClass().getClassLoader() == null
                 || JobCode.isUsers(value.getClass())) {
             return null;
         }
         // The node of each library wraps one of these.
         return Reflection.values(value)
                 .filter(it -> it instanceof Map || it instanceof List || it instanceof String)
-                .findFirst().map(Field::ofJson).orElse(null);
+                .findFirst()
+                .map(Field::ofJson)
+                .orElse(null);
     }
 
     static boolean hasMark(String text) {
@@ -87,7 +95,9 @@ final class Field {
     }
 
     void compareWith(Object value) {
-        if (value instanceof String text && !hasMark(text) && !constants.contains(text)
+        if (value instanceof String text
+                && !hasMark(text)
+                && !constants.contains(text)
                 && constants.size() < MAX_CONSTANTS) {
             constants.add(text);
         }

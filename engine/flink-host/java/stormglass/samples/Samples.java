@@ -60,8 +60,9 @@ public final class Samples {
     }
 
     /** `parts` are the objects of a source and of the operators behind it, the nearest first. */
-    public static List<List<ByteBuffer>> of(int source, List<Object> parts, boolean areProbes,
-            Predicate<String> isUnique) throws Exception {
+    public static List<List<ByteBuffer>> of(
+            int source, List<Object> parts, boolean areProbes, Predicate<String> isUnique)
+            throws Exception {
         Samples samples = new Samples(source, areProbes, isUnique);
         String name = "record of source " + source;
         Field record = Field.named(name);
@@ -79,18 +80,23 @@ public final class Samples {
 
     private void guess(List<Object> parts) throws Exception {
         for (Object part : parts) {
-            addClassesNamedIn(part instanceof SerializedLambda lambda
-                    ? find(lambda.getImplClass()).orElse(Object.class) : part.getClass());
+            addClassesNamedIn(
+                    part instanceof SerializedLambda lambda
+                            ? find(lambda.getImplClass()).orElse(Object.class)
+                            : part.getClass());
             if (part instanceof Class<?> type && JobCode.isUsers(type)) {
                 classes.add(type);
             } else if (Reflection.isFlinks(part, "AvroDeserializationSchema")) {
-                Reflection.call(Reflection.supertype(part.getClass(), ".AvroDeserializationSchema"),
-                        part, "checkAvroInitialized");
+                Reflection.call(
+                        Reflection.supertype(part.getClass(), ".AvroDeserializationSchema"),
+                        part,
+                        "checkAvroInitialized");
                 addAvro(Reflection.read(part, "reader"));
             }
         }
         // Loggers name the classes of functions.
-        classes.removeIf(type -> type.isEnum() || Reflection.instanceFields(type).isEmpty()
+        classes.removeIf(type -> type.isEnum()
+                || Reflection.instanceFields(type).isEmpty()
                 || parts.stream().anyMatch(type::isInstance));
         for (Class<?> type : classes.stream().limit(MAX_CLASSES).toList()) {
             if (Reflection.supertype(type, "avro.specific.SpecificRecord") != null) {
@@ -103,10 +109,11 @@ public final class Samples {
                         values.message(Reflection.send(type, "newBuilder"), 0), "toByteArray"));
             }
         }
-        for (Object row : parts.stream().filter(RowType.class::isInstance).limit(1).toList()) {
+        for (Object row :
+                parts.stream().filter(RowType.class::isInstance).limit(1).toList()) {
             addText(values -> values.of("", (RowType) row));
-            add(values -> bytes(
-                    Texts.show(Map.of("op", "c", "after", values.of("", (RowType) row)))));
+            add(values ->
+                    bytes(Texts.show(Map.of("op", "c", "after", values.of("", (RowType) row)))));
         }
         add(values -> bytes("" + values.row()));
     }
@@ -145,22 +152,22 @@ public final class Samples {
 
     /** As JSON. The first and likeliest type also comes in snake case, and as CSV. */
     private void addText(Function<Values, Object> record) throws Exception {
-        if (!(record.apply(Values.ofRow(0)) instanceof Map<?, ?> first)
-                || first.isEmpty()) {
+        if (!(record.apply(Values.ofRow(0)) instanceof Map<?, ?> first) || first.isEmpty()) {
             return;
         }
         boolean isFirst = found.isEmpty();
         add(values -> bytes(Texts.show(record.apply(values))));
         if (isFirst) {
             addInSnakeCase(record);
-            add(values -> bytes(
-                    StringUtils.join(((Map<?, ?>) record.apply(values)).values(), ",")));
+            add(values ->
+                    bytes(StringUtils.join(((Map<?, ?>) record.apply(values)).values(), ",")));
         }
     }
 
     private void addInSnakeCase(Function<Values, Object> record) throws Exception {
         Pattern capitalInName = Pattern.compile("(?<=[a-z])[A-Z](?=\\w*\":)");
-        add(values -> bytes(capitalInName.matcher(Texts.show(record.apply(values)))
+        add(values -> bytes(capitalInName
+                .matcher(Texts.show(record.apply(values)))
                 .replaceAll(capital -> "_" + capital.group().toLowerCase(Locale.ROOT))));
     }
 

@@ -19,15 +19,35 @@ public final class Uses {
     private Uses() {}
 
     public static void install(Patches patches) {
-        onParse(patches, "java.time.format.DateTimeFormatter", "parse(Best)?\\(", 1,
+        onParse(
+                patches,
+                "java.time.format.DateTimeFormatter",
+                "parse(Best)?\\(",
+                1,
                 (call, values, name) -> ((DateTimeFormatter) call[0]).format(values.time()));
-        onParse(patches, "java.text.DateFormat", "parse\\(", 1,
+        onParse(
+                patches,
+                "java.text.DateFormat",
+                "parse\\(",
+                1,
                 (call, values, name) -> ((DateFormat) call[0]).format(new Date(values.millis())));
-        onParse(patches, "java.lang.Enum", "valueOf", 2,
+        onParse(
+                patches,
+                "java.lang.Enum",
+                "valueOf",
+                2,
                 (call, values, name) -> values.constant((Class<?>) call[1]));
-        onParse(patches, "java.util.UUID", "fromString\\(", 1,
+        onParse(
+                patches,
+                "java.util.UUID",
+                "fromString\\(",
+                1,
                 (call, values, name) -> values.uuid(name));
-        onParse(patches, "java.util.Base64$Decoder", "decode\\(Ljava/lang/S", 1,
+        onParse(
+                patches,
+                "java.util.Base64$Decoder",
+                "decode\\(Ljava/lang/S",
+                1,
                 (call, values, name) -> Base64.getEncoder()
                         .encodeToString(new byte[] {(byte) (values.row() % 99 + 1)}));
     }
@@ -60,7 +80,9 @@ public final class Uses {
     /** A library makes an object of this type from a text, from bytes or from a node. */
     public static synchronized void onMapping(Object json, Object type) {
         Field field = Field.ofJson(json);
-        if (field != null && type instanceof Class<?> own && JobCode.isUsers(own)
+        if (field != null
+                && type instanceof Class<?> own
+                && JobCode.isUsers(own)
                 && !JobCode.isUsers(field.type)) {
             field.type = own;
         }

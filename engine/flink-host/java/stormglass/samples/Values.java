@@ -63,9 +63,11 @@ public record Values(
     private static final int LIFE_OF_KEY = 40;
     /** Number of records by which each source is ahead of the next for one of these keys. */
     private static final int LEAD = 15;
+
     private static final int MAX_DEPTH = 4;
     private static final Predicate<String> TIME = Pattern.compile(
-            ".*(time(stamp)?|date|edat|millis)(ms|utc)?|(event)?ts(ms)?").asMatchPredicate();
+                    ".*(time(stamp)?|date|edat|millis)(ms|utc)?|(event)?ts(ms)?")
+            .asMatchPredicate();
     private static final Predicate<String> UNIQUE =
             Pattern.compile("(event|transaction|txn?|message|request|uu)?id").asMatchPredicate();
     private static final Pattern SEPARATOR = Pattern.compile("[^A-Za-z0-9]");
@@ -87,8 +89,10 @@ public record Values(
         for (RowType.RowField field : fields) {
             String name = key.contains(field.getName()) ? "id" : field.getName();
             Object value = ofRow(row).of(name, field.getType());
-            tuple.add(value instanceof String ? "'" + value + "'"
-                    : value instanceof List ? "ARRAY[]" : "" + value);
+            tuple.add(
+                    value instanceof String
+                            ? "'" + value + "'"
+                            : value instanceof List ? "ARRAY[]" : "" + value);
         }
         return tuple.toString();
     }
@@ -153,7 +157,8 @@ public record Values(
             return OF_SQL.equals(pattern) ? millis() / 1_000 : millis();
         }
         boolean isOutlier = variant.isMixed() && row % 11 == 10;
-        return plain(name).endsWith("id") ? id(name)
+        return plain(name).endsWith("id")
+                ? id(name)
                 : (row * 37 % 89 + 1) * (isOutlier ? 1_000 : 1);
     }
 
@@ -162,8 +167,10 @@ public record Values(
         int key = row % KEYS;
         boolean changes = source >= 0 && key >= KEYS - 2;
         int place = row + (changes && key % 2 == source % 2 ? LEAD : 0);
-        return 1 + (UNIQUE.or(isUnique).test(plain(name)) ? place
-                : changes ? key + place / LIFE_OF_KEY * KEYS : key);
+        return 1
+                + (UNIQUE.or(isUnique).test(plain(name))
+                        ? place
+                        : changes ? key + place / LIFE_OF_KEY * KEYS : key);
     }
 
     /** A value of JSON that follows the job's uses of a field; one of `type` if there are none. */
@@ -197,7 +204,8 @@ public record Values(
                     .forEach(it -> all.put(it.getName(), of(it.getName(), it.getType())));
             return all;
         }
-        return type instanceof ArrayType array ? List.of(of(name, array.getElementType()))
+        return type instanceof ArrayType array
+                ? List.of(of(name, array.getElementType()))
                 : of(name, type.getDefaultConversion(), 0);
     }
 
@@ -220,8 +228,10 @@ public record Values(
             return pattern == null ? millis() : text(name, time(pattern));
         } else if (Collection.class.isAssignableFrom(type) || type.isArray()) {
             Type item = generic instanceof ParameterizedType list
-                    ? list.getActualTypeArguments()[0] : type.getComponentType();
-            return Stream.ofNullable(item == null ? null : of(name, item, depth)).toList();
+                    ? list.getActualTypeArguments()[0]
+                    : type.getComponentType();
+            return Stream.ofNullable(item == null ? null : of(name, item, depth))
+                    .toList();
         } else if (Map.class.isAssignableFrom(type)) {
             boolean takesKey = generic.getTypeName()
                     .matches("[^<]*(<java.lang.String, java.lang.(String|Object)>)?");
@@ -252,16 +262,20 @@ public record Values(
         for (Object field : (List<?>) Reflection.ask(type, "getFields")) {
             String name = Reflection.send(field, "getName");
             boolean isLeftOut = depth > MAX_DEPTH || (boolean) Reflection.ask(field, "isRepeated");
-            Object value = switch (isLeftOut ? "" : "" + Reflection.ask(field, "getJavaType")) {
-                case "STRING" -> text(name);
-                case "INT" -> (int) number(name, false);
-                case "LONG" -> name.equals("seconds") ? millis() / 1_000 : number(name, true);
-                case "FLOAT" -> (float) number(name, false);
-                case "DOUBLE" -> (double) number(name, false);
-                case "MESSAGE" ->
-                    message(Reflection.send(builder, "newBuilderForField", field), depth + 1);
-                default -> null;
-            };
+            Object value =
+                    switch (isLeftOut ? "" : "" + Reflection.ask(field, "getJavaType")) {
+                        case "STRING" -> text(name);
+                        case "INT" -> (int) number(name, false);
+                        case "LONG" ->
+                            name.equals("seconds") ? millis() / 1_000 : number(name, true);
+                        case "FLOAT" -> (float) number(name, false);
+                        case "DOUBLE" -> (double) number(name, false);
+                        case "MESSAGE" ->
+                            message(
+                                    Reflection.send(builder, "newBuilderForField", field),
+                                    depth + 1);
+                        default -> null;
+                    };
             if (value != null) {
                 Reflection.send(builder, "setField", field, value);
             }

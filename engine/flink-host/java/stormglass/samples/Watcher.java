@@ -31,6 +31,7 @@ public final class Watcher {
             new GeneratorAdapter(steps, Opcodes.ACC_STATIC, "", "()V");
     /** The receiver, if the call has one, and the arguments. */
     private final List<Type> operands = new ArrayList<>();
+
     private final int firstFreeSlot;
 
     private Watcher(MethodInsnNode call, int firstFreeSlot) {
@@ -58,23 +59,28 @@ public final class Watcher {
 
     private void report() {
         int last = operands.size() - 1;
-        if (last >= 1 && call.desc.contains("Ljava/lang/Class;)")
+        if (last >= 1
+                && call.desc.contains("Ljava/lang/Class;)")
                 && call.name.matches(".*(Value|Json|JSON|Object)")) {
             report("onMapping", last - 1, null);
         } else if (last == 1 && call.name.matches("equals.*|contains|startsWith|endsWith")) {
             report("onComparison", 0, null);
-        } else if (call.owner.matches(NODES) && call.getOpcode() != Opcodes.INVOKESTATIC
+        } else if (call.owner.matches(NODES)
+                && call.getOpcode() != Opcodes.INVOKESTATIC
                 && call.name.matches("(get|path|has|opt|find|required|containsKey|as|is|can).*"
                         + "|at|.*Value|elements|iterator|forEach")) {
             String cast = call.getNext() instanceof TypeInsnNode type
-                    && type.getOpcode() == Opcodes.CHECKCAST ? type.desc : "";
+                            && type.getOpcode() == Opcodes.CHECKCAST
+                    ? type.desc
+                    : "";
             report("onAccess", 0, call.name + cast.replaceAll(".*/", ""));
         } else if (call.name.equals("hashCode") && call.owner.equals("java/lang/String")) {
             // A switch compares a text only with the constants of its hash.
             for (LabelNode label : cases(call.getNext())) {
                 Stream.<AbstractInsnNode>iterate(label, Objects::nonNull, AbstractInsnNode::getNext)
                         .takeWhile(step -> !(step instanceof JumpInsnNode))
-                        .filter(Watcher::isText).forEach(constant -> {
+                        .filter(Watcher::isText)
+                        .forEach(constant -> {
                             code.dup();
                             constant.accept(steps);
                             callHook("onComparison", "");
@@ -122,7 +128,11 @@ public final class Watcher {
     }
 
     private void callHook(String hook, String third) {
-        steps.visitMethodInsn(Opcodes.INVOKESTATIC, Type.getInternalName(Uses.class), hook,
-                "(" + OBJECT + OBJECT + third + ")V", false);
+        steps.visitMethodInsn(
+                Opcodes.INVOKESTATIC,
+                Type.getInternalName(Uses.class),
+                hook,
+                "(" + OBJECT + OBJECT + third + ")V",
+                false);
     }
 }

@@ -23,13 +23,17 @@ final class Bytecode implements ClassFileTransformer {
     private static final String TIME = "stormglass/sandbox/Time";
     private static final String THREAD = "java/lang/Thread";
     private static final Set<String> TIMED = Set.of(
-            "java/lang/System.currentTimeMillis", "java/lang/System.nanoTime",
+            "java/lang/System.currentTimeMillis",
+            "java/lang/System.nanoTime",
             "java/lang/Thread.sleep");
     private static final Set<String> READ_CLOCK =
             Set.of("currentProcessingTime", "getCurrentProcessingTime");
     private static final Set<String> READ_SUBTASK = Set.of(
-            "getIndexOfThisSubtask", "getNumberOfParallelSubtasks", "getAttemptNumber",
-            "getSubtaskId", "getTaskNameWithSubtasks");
+            "getIndexOfThisSubtask",
+            "getNumberOfParallelSubtasks",
+            "getAttemptNumber",
+            "getSubtaskId",
+            "getTaskNameWithSubtasks");
     private static final String FOR_NAME =
             "java/lang/Class.forName(Ljava/lang/String;)Ljava/lang/Class;";
     private static final String NOW = "java/time/Instant.now()Ljava/time/Instant;";
@@ -99,7 +103,8 @@ final class Bytecode implements ClassFileTransformer {
         ClassNode type = ClassFiles.read(code);
         for (MethodNode method : type.methods) {
             for (AbstractInsnNode step : method.instructions) {
-                if (step instanceof MethodInsnNode call && call.desc.endsWith("Connection;")
+                if (step instanceof MethodInsnNode call
+                        && call.desc.endsWith("Connection;")
                         && call.desc.matches(".*\\)Ljavax?/sql/.*")
                         && CONNECTS.matcher(call.owner + "." + call.name).matches()) {
                     redirect(call, "stormglass/stores/Drivers");
@@ -126,8 +131,10 @@ final class Bytecode implements ClassFileTransformer {
             } else if (step instanceof MethodInsnNode call
                     && NOW.equals(call.owner + "." + call.name + call.desc)) {
                 // Constructors of records often call it, and the JDK's patch walks the stack.
-                method.instructions.insertBefore(call, new MethodInsnNode(
-                        Opcodes.INVOKESTATIC, clock, "currentTimeMillis", "()J"));
+                method.instructions.insertBefore(
+                        call,
+                        new MethodInsnNode(
+                                Opcodes.INVOKESTATIC, clock, "currentTimeMillis", "()J"));
                 call.name = "ofEpochMilli";
                 call.desc = "(J)Ljava/time/Instant;";
             } else if (step instanceof InvokeDynamicInsnNode lambda) {
@@ -156,7 +163,10 @@ final class Bytecode implements ClassFileTransformer {
             report(steps, Influence.WATERMARK);
         } else if (call.owner.equals("java/lang/invoke/SerializedLambda")
                 && call.name.equals("getImplClass")) {
-            steps.add(new MethodInsnNode(Opcodes.INVOKESTATIC, TIME, "ownerAsCompiled",
+            steps.add(new MethodInsnNode(
+                    Opcodes.INVOKESTATIC,
+                    TIME,
+                    "ownerAsCompiled",
                     "(Ljava/lang/String;)Ljava/lang/String;"));
         }
         return steps;
@@ -166,7 +176,10 @@ final class Bytecode implements ClassFileTransformer {
         Type type = Type.getType(Influence.class);
         steps.add(new FieldInsnNode(
                 Opcodes.GETSTATIC, type.getInternalName(), influence.name(), type.getDescriptor()));
-        steps.add(new MethodInsnNode(Opcodes.INVOKESTATIC, Type.getInternalName(Sandbox.class),
-                "used", Type.getMethodDescriptor(Type.VOID_TYPE, type)));
+        steps.add(new MethodInsnNode(
+                Opcodes.INVOKESTATIC,
+                Type.getInternalName(Sandbox.class),
+                "used",
+                Type.getMethodDescriptor(Type.VOID_TYPE, type)));
     }
 }

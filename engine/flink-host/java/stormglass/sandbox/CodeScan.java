@@ -48,11 +48,14 @@ public final class CodeScan {
     /** The names of the fields that differ from what class initialisers alone make of them. */
     static List<String> staticsChangedIn(WorkerLoader main) {
         List<Class<?>> classes = main.defined.stream()
-                .filter(JobCode::isUsers).filter(Reflection::isInitialised).toList();
+                .filter(JobCode::isUsers)
+                .filter(Reflection::isInitialised)
+                .toList();
         Set<String> changed = new TreeSet<>();
         Sandbox.asInMain(new WorkerLoader(main.job), fresh -> {
             classes.forEach(type -> initialise(type, fresh));
-            classes.stream().flatMap(CodeScan::declared)
+            classes.stream()
+                    .flatMap(CodeScan::declared)
                     .filter(field -> !text(field).equals(initialText(field, fresh)))
                     .forEach(field -> changed.add(Fields.name(field)));
         });
@@ -85,19 +88,25 @@ public final class CodeScan {
 
     /** Whether a class that has been used cannot be told from a new copy. */
     static boolean hasOnlyConstants(ClassNode type) {
-        return type.fields.stream().filter(field -> Modifier.isStatic(field.access))
+        return type.fields.stream()
+                        .filter(field -> Modifier.isStatic(field.access))
                         .allMatch(field -> Modifier.isFinal(field.access))
-                && type.methods.stream().filter(method -> method.name.equals("<clinit>"))
+                && type.methods.stream()
+                        .filter(method -> method.name.equals("<clinit>"))
                         .flatMap(method -> Stream.of(method.instructions.toArray()))
                         .allMatch(CodeScan::isPure);
     }
 
     private static boolean isPure(AbstractInsnNode step) {
         return switch (step.getOpcode()) {
-            case Opcodes.NEWARRAY, Opcodes.ANEWARRAY, Opcodes.MULTIANEWARRAY, Opcodes.GETSTATIC,
+            case Opcodes.NEWARRAY,
+                    Opcodes.ANEWARRAY,
+                    Opcodes.MULTIANEWARRAY,
+                    Opcodes.GETSTATIC,
                     Opcodes.INVOKEDYNAMIC -> false;
-            default -> !(step instanceof MethodInsnNode call)
-                    || PURE.matcher(call.owner + "." + call.name).matches();
+            default ->
+                !(step instanceof MethodInsnNode call)
+                        || PURE.matcher(call.owner + "." + call.name).matches();
         };
     }
 
@@ -107,7 +116,8 @@ public final class CodeScan {
         Sandbox.asInMain(new WorkerLoader(loader.job), fresh -> {
             for (Field field : used) {
                 String text = Reflection.isInitialised(field.getDeclaringClass())
-                        ? text(field) : initialText(field, fresh);
+                        ? text(field)
+                        : initialText(field, fresh);
                 shown.add(new Fields.Shown(Fields.name(field), true, text));
             }
         });
@@ -115,14 +125,17 @@ public final class CodeScan {
     }
 
     private static Stream<Field> declared(Class<?> type) {
-        return Reflection.declared(type).filter(field -> Modifier.isStatic(field.getModifiers())
-                && !field.isSynthetic() && !isPlainConstant(field));
+        return Reflection.declared(type)
+                .filter(field -> Modifier.isStatic(field.getModifiers())
+                        && !field.isSynthetic()
+                        && !isPlainConstant(field));
     }
 
     /** An enum with fields that change can be a singleton with state. */
     private static boolean isPlainConstant(Field field) {
-        return field.isEnumConstant() && Reflection.instanceFields(field.getType()).stream()
-                .allMatch(own -> own.getDeclaringClass() == Enum.class);
+        return field.isEnumConstant()
+                && Reflection.instanceFields(field.getType()).stream()
+                        .allMatch(own -> own.getDeclaringClass() == Enum.class);
     }
 
     private static String text(Field field) {
@@ -144,8 +157,9 @@ public final class CodeScan {
     }
 
     private void reachInstance(String owner) {
-        reachMethods(owner, method ->
-                !Modifier.isStatic(method.access) && !method.name.equals("<init>"));
+        reachMethods(
+                owner,
+                method -> !Modifier.isStatic(method.access) && !method.name.equals("<init>"));
     }
 
     private void reachMethod(String owner, String name) {
@@ -177,9 +191,12 @@ public final class CodeScan {
             }
         } else if (step.getOpcode() == Opcodes.GETSTATIC || step.getOpcode() == Opcodes.PUTSTATIC) {
             FieldInsnNode access = (FieldInsnNode) step;
-            withSupertypes(access.owner).stream().flatMap(this::fields)
-                    .filter(field -> field.getName().equals(access.name)).limit(1)
-                    .filter(field -> !Fields.isPlumbing(field.getType())).forEach(used::add);
+            withSupertypes(access.owner).stream()
+                    .flatMap(this::fields)
+                    .filter(field -> field.getName().equals(access.name))
+                    .limit(1)
+                    .filter(field -> !Fields.isPlumbing(field.getType()))
+                    .forEach(used::add);
         }
     }
 
@@ -194,12 +211,13 @@ public final class CodeScan {
     /** As far as they are the user's. */
     private List<ClassNode> withSupertypes(String owner) {
         String name = owner.replace('/', '.');
-        Jars.Code code = Packages.SHARED.contain(name) || JobCode.isLibrary(name) ? null
+        Jars.Code code = Packages.SHARED.contain(name) || JobCode.isLibrary(name)
+                ? null
                 : loader.job.jars.code(name);
         List<ClassNode> types = new ArrayList<>();
         if (code != null) {
-            ClassNode type = loader.job.jars.scanned
-                    .computeIfAbsent(owner, absent -> ClassFiles.read(code.bytes()));
+            ClassNode type = loader.job.jars.scanned.computeIfAbsent(
+                    owner, absent -> ClassFiles.read(code.bytes()));
             types.add(type);
             type.interfaces.forEach(parent -> types.addAll(withSupertypes(parent)));
             types.addAll(withSupertypes(type.superName));

@@ -34,33 +34,40 @@ final class Comparison {
                     + Fields.shortName(copy.getClass());
         }
         String inner = seen.add(value) ? inParts(place, value, copy) : null;
-        return inner != null || Texts.show(value).equals(Texts.show(copy)) ? inner
+        return inner != null || Texts.show(value).equals(Texts.show(copy))
+                ? inner
                 : changed(place, value, copy);
     }
 
     /** One list is as good as another, but a collection may lose the rule of its order. */
     private static boolean losesClass(Object value, Object copy) {
-        return value.getClass() != copy.getClass() && (JobCode.isUsers(value.getClass())
-                || Texts.isOrderedSetOrMap(value) || value instanceof PriorityQueue
-                || value instanceof Set != copy instanceof Set);
+        return value.getClass() != copy.getClass()
+                && (JobCode.isUsers(value.getClass())
+                        || Texts.isOrderedSetOrMap(value)
+                        || value instanceof PriorityQueue
+                        || value instanceof Set != copy instanceof Set);
     }
 
     private String inParts(String place, Object value, Object copy) {
         Stream<String> differences = Stream.empty();
         if (value instanceof Map<?, ?> map && copy instanceof Map<?, ?> copied) {
             Map<?, ?> other = new HashMap<>(copied);
-            differences = map.entrySet().stream().filter(entry -> other.containsKey(entry.getKey()))
-                    .map(entry -> difference("a value in " + place, entry.getValue(),
-                            other.get(entry.getKey())));
+            differences = map.entrySet().stream()
+                    .filter(entry -> other.containsKey(entry.getKey()))
+                    .map(entry -> difference(
+                            "a value in " + place, entry.getValue(), other.get(entry.getKey())));
         } else if (value instanceof List<?> list && copy instanceof List<?> other) {
             return inParts(place, list.toArray(), other.toArray());
         } else if (value instanceof Object[] array && copy instanceof Object[] other) {
             differences = IntStream.range(0, Math.min(array.length, other.length))
                     .mapToObj(i -> difference("an element of " + place, array[i], other[i]));
-        } else if (value.getClass() == copy.getClass() && !(value instanceof Collection)
+        } else if (value.getClass() == copy.getClass()
+                && !(value instanceof Collection)
                 && (JobCode.isUsers(value.getClass()) || value instanceof Tuple)) {
             differences = Reflection.instanceFields(value.getClass()).stream()
-                    .map(field -> difference(describe(field), Reflection.get(field, value),
+                    .map(field -> difference(
+                            describe(field),
+                            Reflection.get(field, value),
                             Reflection.get(field, copy)));
         }
         return differences.filter(Objects::nonNull).findFirst().orElse(null);

@@ -6,7 +6,15 @@ import java.util.stream.Stream;
 /** The reason for which a request has no answer; the protocol's HostFailure. */
 public final class Failure extends RuntimeException {
     /** The protocol's HostFailureKind. */
-    public enum Kind { EXCEPTION, REFUSED, FORBIDDEN, UNSUPPORTED, LOST, NOT_REPEATABLE, INTERNAL }
+    public enum Kind {
+        EXCEPTION,
+        REFUSED,
+        FORBIDDEN,
+        UNSUPPORTED,
+        LOST,
+        NOT_REPEATABLE,
+        INTERNAL
+    }
 
     /** These call the job's code where Flink would not. */
     private static final List<String> INSPECTORS =

@@ -39,14 +39,31 @@ import org.apache.flink.util.Collector;
 public final class Fields {
     /** How many objects of Flink may lie between an operator and the user's function. */
     private static final int MAX_WRAPPERS = 6;
+
     private static final List<Class<?>> PLUMBING = List.of(
-            State.class, StateDescriptor.class, Metric.class, MetricGroup.class, Accumulator.class,
-            RuntimeContext.class, Collector.class, TypeSerializer.class, TypeInformation.class,
-            ProcessingTimeService.class, org.slf4j.Logger.class, java.util.logging.Logger.class);
+            State.class,
+            StateDescriptor.class,
+            Metric.class,
+            MetricGroup.class,
+            Accumulator.class,
+            RuntimeContext.class,
+            Collector.class,
+            TypeSerializer.class,
+            TypeInformation.class,
+            ProcessingTimeService.class,
+            org.slf4j.Logger.class,
+            java.util.logging.Logger.class);
     private static final List<Class<?>> CODE = List.of(
-            Trigger.class, Evictor.class, WindowAssigner.class, StateDescriptor.class,
-            SinkWriter.class, Committer.class, SerializationSchema.class,
-            DeserializationSchema.class, TimestampAssigner.class, UserDefinedFunction.class);
+            Trigger.class,
+            Evictor.class,
+            WindowAssigner.class,
+            StateDescriptor.class,
+            SinkWriter.class,
+            Committer.class,
+            SerializationSchema.class,
+            DeserializationSchema.class,
+            TimestampAssigner.class,
+            UserDefinedFunction.class);
 
     /** `name` is `Class.field`. */
     public record Shown(String name, boolean isStatic, String text) {}
@@ -58,8 +75,16 @@ public final class Fields {
     public static final class Drawn {
         private static final Pattern UUID_TEXT =
                 Pattern.compile("\\p{XDigit}{8}(-?\\p{XDigit}{4}){6}");
-        private static final List<Class<?>> TYPES = List.of(String.class, UUID.class, Instant.class,
-                long.class, Long.class, int.class, Integer.class, double.class, Double.class);
+        private static final List<Class<?>> TYPES = List.of(
+                String.class,
+                UUID.class,
+                Instant.class,
+                long.class,
+                Long.class,
+                int.class,
+                Integer.class,
+                double.class,
+                Double.class);
 
         private static final class Slot {
             final Field field;
@@ -105,7 +130,8 @@ public final class Fields {
         /** If an operator draws in many calls, only a UUID is told from data of its input. */
         public void forget() throws IllegalAccessException {
             for (Slot slot : slots) {
-                if (drawingCalls == 1 || UUID_TEXT.matcher(String.valueOf(slot.last)).find()) {
+                if (drawingCalls == 1
+                        || UUID_TEXT.matcher(String.valueOf(slot.last)).find()) {
                     slot.field.set(slot.owner, slot.initial);
                     slot.last = slot.initial;
                 }
@@ -128,7 +154,9 @@ public final class Fields {
             for (Field field : Reflection.instanceFields(function.getClass())) {
                 if (JobCode.isUsers(field.getDeclaringClass()) && !isPlumbing(field.getType())) {
                     String text = Texts.ofField(Reflection.get(field, function));
-                    shown.merge(name(field), new Shown(name(field), false, text),
+                    shown.merge(
+                            name(field),
+                            new Shown(name(field), false, text),
                             (first, next) -> new Shown(first.name, false, first.text + " " + text));
                 }
             }
@@ -159,8 +187,8 @@ public final class Fields {
     }
 
     private static boolean servesConnector(Class<?> type) {
-        return Stream.of(type.getInterfaces()).anyMatch(
-                role -> role.getName().startsWith("org.apache.flink.connector."));
+        return Stream.of(type.getInterfaces())
+                .anyMatch(role -> role.getName().startsWith("org.apache.flink.connector."));
     }
 
     static boolean isPlumbing(Class<?> type) {
@@ -176,7 +204,8 @@ public final class Fields {
     }
 
     static String shortName(Class<?> type) {
-        return type.isAnonymousClass() ? type.getName().replaceFirst(".*\\.", "")
+        return type.isAnonymousClass()
+                ? type.getName().replaceFirst(".*\\.", "")
                 : type.getSimpleName();
     }
 

@@ -32,9 +32,11 @@ final class Guard extends AccessGuard {
 
         boolean covers(InetSocketAddress target) {
             try {
-                return port == target.getPort() && Stream.of(InetAddress.getAllByName(host))
-                        .anyMatch(own -> own.equals(target.getAddress()) || own.isLoopbackAddress()
-                                && target.getAddress().isLoopbackAddress());
+                return port == target.getPort()
+                        && Stream.of(InetAddress.getAllByName(host))
+                                .anyMatch(own -> own.equals(target.getAddress())
+                                        || own.isLoopbackAddress()
+                                                && target.getAddress().isLoopbackAddress());
             } catch (UnknownHostException unknown) {
                 return false;
             }
@@ -46,7 +48,9 @@ final class Guard extends AccessGuard {
         installNames(patches);
         patches.before("java.lang.Runtime", "(exit|halt)\\(", call -> {
             if (isInJob()) {
-                throw forbid("calls System.exit(" + call[1] + ")", "a job may not end its JVM",
+                throw forbid(
+                        "calls System.exit(" + call[1] + ")",
+                        "a job may not end its JVM",
                         "check its arguments (after `--`), or leave the call out");
             }
         });
@@ -54,12 +58,13 @@ final class Guard extends AccessGuard {
 
     private static void installNames(Patches patches) {
         String names = "java.net.InetAddress";
-        patches.before("java.net.InetSocketAddress",
+        patches.before(
+                "java.net.InetSocketAddress",
                 "(<init>|createUnresolved)\\(Ljava/lang/String;I\\)",
                 call -> LAST_NAMED.set(new Address((String) call[1], (int) call[2])));
         patches.instead(names, "getLocalHost\\(", call -> InetAddress.getLoopbackAddress());
-        patches.instead(names, "getHostFromNameService",
-                call -> ((InetAddress) call[1]).getHostAddress());
+        patches.instead(
+                names, "getHostFromNameService", call -> ((InetAddress) call[1]).getHostAddress());
         patches.before(names, "getAllByName0", call -> checkLookup((String) call[1]));
     }
 
@@ -69,7 +74,9 @@ final class Guard extends AccessGuard {
         if (Sandbox.caller().getName().endsWith("hadoop.util.Shell")) {
             ExceptionUtils.rethrow(new IOException("a job may start no process"));
         } else if (isInJob()) {
-            throw forbid("starts the program `" + program + "`", "a job may start no process",
+            throw forbid(
+                    "starts the program `" + program + "`",
+                    "a job may start no process",
                     "leave the call out");
         }
     }
@@ -121,7 +128,9 @@ final class Guard extends AccessGuard {
     }
 
     private static Failure forbidAddress(String deed, String address) {
-        return forbid(deed + " " + address, "a run uses no network",
+        return forbid(
+                deed + " " + address,
+                "a run uses no network",
                 METADATA.matcher(address).lookingAt()
                         ? "give it test credentials: that address hands out those of a cloud"
                         : "allow it with `--allow-access " + address + "`");
@@ -130,12 +139,15 @@ final class Guard extends AccessGuard {
     static Failure forbid(String deed, String rule, String remedy) {
         Operator running = Sandbox.operator();
         String name = running == null ? null : running.replaceableAs;
-        String replacement = name == null ? ""
+        String replacement = name == null
+                ? ""
                 : "pass `--replace " + name
                         + (running.sink != null ? "" : " --input " + name + "=FILE")
                         + "`, or ";
-        return Sandbox.fail(Failure.Kind.FORBIDDEN, "the job " + deed
-                + place(Thread.currentThread()) + ", but " + rule + ": " + replacement + remedy);
+        return Sandbox.fail(
+                Failure.Kind.FORBIDDEN,
+                "the job " + deed + place(Thread.currentThread()) + ", but " + rule + ": "
+                        + replacement + remedy);
     }
 
     /** Empty if the thread is not in the user's code. */

@@ -42,6 +42,7 @@ final class Jars extends URLClassLoader {
     private final Map<String, Boolean> namesJob = new ConcurrentHashMap<>();
     /** The classes that a scan has read. Each traced start scans them again. */
     final Map<String, ClassNode> scanned = new HashMap<>();
+
     boolean embedsDatabase;
     /** Null outside of a survey. */
     UnaryOperator<byte[]> watcher;
@@ -55,7 +56,8 @@ final class Jars extends URLClassLoader {
                 addURL(jar.toURI().toURL());
             }
         }
-        if (!classPath.isEmpty() && classPath.get(0).endsWith(".jar")
+        if (!classPath.isEmpty()
+                && classPath.get(0).endsWith(".jar")
                 && new File(classPath.get(0)).isFile()) {
             addNestedJars(classPath.get(0));
         }
@@ -68,8 +70,9 @@ final class Jars extends URLClassLoader {
 
     /** Whether generated code names one of the job's classes, all of which the planner has read. */
     boolean isNamedIn(String source) {
-        return namesJob.computeIfAbsent(source, absent -> code.entrySet().stream().anyMatch(own ->
-                own.getValue().isPresent() && source.contains(own.getKey().split("\\$")[0])));
+        return namesJob.computeIfAbsent(source, absent -> code.entrySet().stream()
+                .anyMatch(own -> own.getValue().isPresent()
+                        && source.contains(own.getKey().split("\\$")[0])));
     }
 
     /** As `flink run` does. */
@@ -88,7 +91,8 @@ final class Jars extends URLClassLoader {
     /** Null if the class is not the job's, or if Flink's own comes first. */
     Code code(String name) {
         if (!code.containsKey(name)) {
-            boolean isFlinks = Packages.PARENT_FIRST.contain(name) && !name.equals(FOR_HADOOP)
+            boolean isFlinks = Packages.PARENT_FIRST.contain(name)
+                    && !name.equals(FOR_HADOOP)
                     && inFlink(name).isPresent();
             code.put(name, Optional.ofNullable(isFlinks ? null : read(name)));
         }
@@ -101,14 +105,17 @@ final class Jars extends URLClassLoader {
         if (url == null) {
             return null;
         }
-        URL origin = Stream.of(getURLs()).filter(entry -> url.getPath().contains(entry.getPath()))
-                .findFirst().orElse(url);
+        URL origin = Stream.of(getURLs())
+                .filter(entry -> url.getPath().contains(entry.getPath()))
+                .findFirst()
+                .orElse(url);
         try (InputStream stream = url.openStream()) {
             byte[] bytes = stream.readAllBytes();
             bytes = embedsDatabase ? Bytecode.withDatabase(bytes) : bytes;
             boolean isUsers = !JobCode.isLibrary(name) && !Packages.SHARED.contain(name);
             byte[] watched = watcher != null && isUsers ? watcher.apply(bytes) : bytes;
-            return new Code(Packages.CLIENTS.contain(name) ? bytes : Bytecode.ofJob(watched),
+            return new Code(
+                    Packages.CLIENTS.contain(name) ? bytes : Bytecode.ofJob(watched),
                     new ProtectionDomain(new CodeSource(origin, (CodeSigner[]) null), null),
                     !Packages.SHARED.contain(name)
                             && CodeScan.hasOnlyConstants(ClassFiles.read(bytes)));
@@ -137,7 +144,8 @@ final class Jars extends URLClassLoader {
         }
         synchronized (getClassLoadingLock(name)) {
             Class<?> loaded = findLoadedClass(name);
-            return loaded != null ? loaded
+            return loaded != null
+                    ? loaded
                     : defineClass(name, own.bytes, 0, own.bytes.length, own.domain);
         }
     }

@@ -122,7 +122,8 @@ public final class JobCode {
     /** Whether the class comes from the job's jars or from its SQL. */
     static boolean isJobs(Class<?> type) {
         ClassLoader loader = type.getClassLoader();
-        return loader instanceof WorkerLoader || loader instanceof Jars
+        return loader instanceof WorkerLoader
+                || loader instanceof Jars
                 || holdsGeneratedCode(loader);
     }
 

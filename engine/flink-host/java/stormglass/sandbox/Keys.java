@@ -35,11 +35,26 @@ import org.apache.flink.types.Row;
 public final class Keys {
     private static final int MAX_DEPTH = 5;
     private static final List<Object> PLAIN_VALUES = List.of(
-            "a", 1, 1L, 1.0, 1.0f, (short) 1, (byte) 1, 'a', true, BigDecimal.ONE, BigInteger.ONE,
-            Instant.EPOCH, LocalDate.EPOCH, LocalDateTime.MIN, new Date(0), new UUID(0, 0));
+            "a",
+            1,
+            1L,
+            1.0,
+            1.0f,
+            (short) 1,
+            (byte) 1,
+            'a',
+            true,
+            BigDecimal.ONE,
+            BigInteger.ONE,
+            Instant.EPOCH,
+            LocalDate.EPOCH,
+            LocalDateTime.MIN,
+            new Date(0),
+            new UUID(0, 0));
 
     /** The parts that are hashed by identity, by their path. All samples share them. */
     private final Map<List<String>, Object> suspects = new LinkedHashMap<>();
+
     private final List<String> path = new ArrayList<>();
 
     /** A sentence, or null if no unstable part is found. */
@@ -59,7 +74,8 @@ public final class Keys {
             Object part = suspects.remove(place);
             Randomness.disturbedEnum = part;
             if (sample(key).hashCode() != hash) {
-                String subject = place.isEmpty() ? "the key"
+                String subject = place.isEmpty()
+                        ? "the key"
                         : "the key's part `" + String.join(".", place) + "`";
                 return subject + " is " + describe(part) + ", whose hash differs between processes";
             }
@@ -88,13 +104,16 @@ public final class Keys {
             return sample((Class<?>) Reflection.read(type, "type"));
         }
         Object plain = type.createInstance();
-        return plain == null || !isHashedByIdentity(plain.getClass()) ? plain
+        return plain == null || !isHashedByIdentity(plain.getClass())
+                ? plain
                 : sample(plain instanceof Enum<?> own ? own.getDeclaringClass() : plain.getClass());
     }
 
     private Object[] positions(TypeSerializer<?> type) {
         TypeSerializer<?>[] parts = (TypeSerializer<?>[]) Reflection.read(type, "fieldSerializers");
-        return IntStream.range(0, parts.length).mapToObj(i -> at("f" + i, parts[i])).toArray();
+        return IntStream.range(0, parts.length)
+                .mapToObj(i -> at("f" + i, parts[i]))
+                .toArray();
     }
 
     /** Only the serializer knows what a type variable stands for. */
@@ -149,7 +168,8 @@ public final class Keys {
             return Optional.ofNullable(at("value", arguments[0]));
         }
         return Packages.JDK.contain(type.getName()) || Modifier.isAbstract(type.getModifiers())
-                ? null : object(type, List.of(arguments));
+                ? null
+                : object(type, List.of(arguments));
     }
 
     private Object object(Class<?> type, List<Type> arguments) {
@@ -157,7 +177,8 @@ public final class Keys {
         Object object = isHashedByIdentity(type) ? suspect(blank) : blank;
         for (Field field : Reflection.instanceFields(type)) {
             int variable = List.of(type.getTypeParameters()).indexOf(field.getGenericType());
-            Type actual = variable < 0 || arguments.isEmpty() ? field.getGenericType()
+            Type actual = variable < 0 || arguments.isEmpty()
+                    ? field.getGenericType()
                     : arguments.get(variable);
             if (!Modifier.isTransient(field.getModifiers())) {
                 Reflection.set(field, object, at(field.getName(), actual));

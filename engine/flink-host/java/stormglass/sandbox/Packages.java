@@ -4,21 +4,24 @@ package stormglass.sandbox;
 enum Packages {
     JDK("java. javax. jdk. sun. com.sun."),
     INSIDE_JDK("jdk. sun."),
-    HOST("""
+    HOST(
+            """
             stormglass.host. stormglass.connectors. stormglass.sandbox. stormglass.sql.
             stormglass.stores. stormglass.samples."""),
     /** They start threads and wait on behalf of a source of the job. */
     READERS("org.apache.flink.connector.base.source. stormglass.connectors.SourceReading"),
 
     /** Flink's `classloader.parent-first-patterns.default`, and the host. */
-    PARENT_FIRST("""
+    PARENT_FIRST(
+            """
             java. scala. org.apache.flink. com.esotericsoftware.kryo org.apache.hadoop.
             javax.annotation. org.xml javax.xml org.apache.xerces org.w3c org.rocksdb. org.slf4j
             org.apache.log4j org.apache.logging org.apache.commons.logging ch.qos.logback
             stormglass.host. stormglass.connectors. stormglass.sandbox. stormglass.sql."""),
 
     /** Loaded once for all workers. A library can be here only with all types of its API. */
-    SHARED("""
+    SHARED(
+            """
             org.apache.kafka.clients. org.apache.kafka.common. org.apache.kafka.server.
             org.apache.kafka.shaded. net.jpountz. org.xerial.snappy. com.github.luben.zstd.
             com.fasterxml.jackson.core. com.fasterxml.jackson.annotation.
@@ -36,7 +39,8 @@ enum Packages {
             org.apache.flink.orc.shaded. org.apache.flink.runtime.util.HadoopUtils"""),
 
     /** Loaded by each worker, but their fields and frames are not the user's. */
-    OTHER_LIBRARIES("""
+    OTHER_LIBRARIES(
+            """
             org.apache.flink.connector. org.apache.flink.streaming.connectors.
             org.apache.flink.formats. org.apache.flink.avro. org.apache.flink.cdc.
             org.apache.commons.
@@ -48,7 +52,8 @@ enum Packages {
             jakarta."""),
 
     /** They talk to real servers, so they keep the real clock, and may have threads. */
-    CLIENTS("""
+    CLIENTS(
+            """
             org.apache.kafka. org.apache.flink.kafka.shaded. io.netty. io.grpc. io.vertx.
             io.lettuce. reactor. redis.clients. okhttp3. okio. org.apache.http. org.apache.hc.
             org.asynchttpclient. com.mysql. org.postgresql. org.mariadb. com.mongodb.
@@ -56,7 +61,8 @@ enum Packages {
             org.apache.commons.pool2. software.amazon.awssdk."""),
 
     /** Parts of Flink in which the clock reaches rows, watermarks or the names of files. */
-    TIMED_IN_FLINK("""
+    TIMED_IN_FLINK(
+            """
             org.apache.flink.util.clock.SystemClock org.apache.flink.api.common.eventtime.
             org.apache.flink.streaming.api.functions. org.apache.flink.runtime.state.ttl.
             org.apache.flink.connector.file.sink. org.apache.flink.connector.file.table.
@@ -65,12 +71,14 @@ enum Packages {
             org.apache.flink.table.utils.DateTimeUtils"""),
 
     /** Their random names must differ even between calls that have the same seed. */
-    TRULY_RANDOM("""
+    TRULY_RANDOM(
+            """
             org.apache.flink.runtime. org.apache.flink.contrib.streaming.state.
             org.apache.flink.state. org.apache.flink.table.planner.loader. org.rocksdb."""),
 
     /** Classes of libraries in which a function may keep what it has seen, or its settings. */
-    DATA("""
+    DATA(
+            """
             java.util.Random java.util.SplittableRandom java.util.StringJoiner java.util.IntSummary
             java.util.LongSummary java.util.DoubleSummary java.util.concurrent.atomic.
             org.apache.flink.types. org.apache.flink.table.data. scala.Tuple scala.Some
@@ -79,13 +87,15 @@ enum Packages {
             com.google.common.hash. com.google.common.cache.LocalCache$Local"""),
 
     /** Their fields tell of the JVM, and not of a record that refers to them. */
-    MACHINERY("""
+    MACHINERY(
+            """
             java.lang.Thread java.lang.Module java.lang.ref java.lang.invoke. java.text. java.io.
             java.time.format. java.util.logging. java.util.concurrent.locks. jdk. sun. org.slf4j.
             org.apache.log com.fasterxml.jackson.databind."""),
 
     /** They act for their caller when they read the clock, draw a number or start a thread. */
-    GO_BETWEENS("""
+    GO_BETWEENS(
+            """
             java.lang. java.util. java.time. java.math. java.io. java.nio.file. sun.util.
             java.security.SecureRandom jdk.internal.util. jdk.internal.reflect. jdk.internal.vm.
             stormglass.sandbox. stormglass.jvm.""");

@@ -43,8 +43,15 @@ final class Randomness {
     private static void installHashTables(Patches patches) {
         String flink = "org.apache.flink.api.common.typeutils.base.";
         String kryo = "com.esotericsoftware.kryo.serializers.";
-        Map.of(flink + "MapSerializer", "newHashMap", flink + "SetSerializer", "<init>\\(I\\)",
-                kryo + "MapSerializer", "create\\(", kryo + "CollectionSerializer", "create\\(")
+        Map.of(
+                        flink + "MapSerializer",
+                        "newHashMap",
+                        flink + "SetSerializer",
+                        "<init>\\(I\\)",
+                        kryo + "MapSerializer",
+                        "create\\(",
+                        kryo + "CollectionSerializer",
+                        "create\\(")
                 .forEach((type, member) -> patches.filter(type, member, Randomness::emptyTable));
     }
 
@@ -85,8 +92,10 @@ final class Randomness {
 
     private static boolean isSeededFor(Class<?> caller) {
         String name = caller.getName();
-        return Sandbox.request != null && !Packages.JDK.contain(name)
-                && !Packages.CLIENTS.contain(name) && !Packages.TRULY_RANDOM.contain(name);
+        return Sandbox.request != null
+                && !Packages.JDK.contain(name)
+                && !Packages.CLIENTS.contain(name)
+                && !Packages.TRULY_RANDOM.contain(name);
     }
 
     private static long drawFor(Class<?> caller) {
@@ -94,7 +103,8 @@ final class Randomness {
         Request request = Sandbox.request;
         Operator running = Sandbox.operator();
         // The names of lambdas and of generated classes have numbers that depend on the past.
-        String name = JobCode.holdsGeneratedCode(caller.getClassLoader()) ? ""
+        String name = JobCode.holdsGeneratedCode(caller.getClassLoader())
+                ? ""
                 : (caller.isHidden() ? caller.getNestHost() : caller).getName();
         if (!JobCode.isUsers(caller) && Sandbox.initialisesSharedClass()) {
             return next(0, new Site("<clinit>", name));
@@ -106,8 +116,10 @@ final class Randomness {
     }
 
     private static long next(long seed, Site site) {
-        AtomicLong state = Sandbox.request.draws.computeIfAbsent(site, absent ->
-                new AtomicLong(mix(mix(seed) + site.operator.hashCode()) + site.caller.hashCode()));
+        AtomicLong state = Sandbox.request.draws.computeIfAbsent(
+                site,
+                absent -> new AtomicLong(
+                        mix(mix(seed) + site.operator.hashCode()) + site.caller.hashCode()));
         return mix(state.addAndGet(GOLDEN_RATIO));
     }
 

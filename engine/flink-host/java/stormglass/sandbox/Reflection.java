@@ -52,7 +52,8 @@ public final class Reflection {
             if (type.getSuperclass() != null) {
                 fields.addAll(get(type.getSuperclass()));
             }
-            declared(type).filter(field -> !Modifier.isStatic(field.getModifiers()))
+            declared(type)
+                    .filter(field -> !Modifier.isStatic(field.getModifiers()))
                     .forEach(fields::add);
             return fields;
         }
@@ -79,7 +80,9 @@ public final class Reflection {
     }
 
     static Field field(Class<?> type, String name) {
-        return declared(type).filter(field -> field.getName().equals(name)).findFirst()
+        return declared(type)
+                .filter(field -> field.getName().equals(name))
+                .findFirst()
                 .orElseGet(() -> field(type.getSuperclass(), name));
     }
 
@@ -127,8 +130,9 @@ public final class Reflection {
 
     /** Whether the object's class is or extends a class of Flink with this simple name. */
     public static boolean isFlinks(Object object, String name) {
-        return lineage(object).anyMatch(type ->
-                type.getName().contains("org.apache.flink.") && type.getSimpleName().equals(name));
+        return lineage(object)
+                .anyMatch(type -> type.getName().contains("org.apache.flink.")
+                        && type.getSimpleName().equals(name));
     }
 
     /** The method as an interface of the owner declares it, and so no overload of the user. */
@@ -159,10 +163,12 @@ public final class Reflection {
         Executable found = Stream.of(all)
                 .filter(it -> it instanceof Constructor || it.getName().equals(name))
                 .filter(it -> takes(it, arguments))
-                .findFirst().orElseThrow(() -> lacks(target, name));
+                .findFirst()
+                .orElseThrow(() -> lacks(target, name));
         return (T) FunctionUtils.uncheckedSupplier(() -> found instanceof Method method
-                ? invoke(open(method), target, arguments)
-                : ((Constructor<?>) found).newInstance(arguments)).get();
+                        ? invoke(open(method), target, arguments)
+                        : ((Constructor<?>) found).newInstance(arguments))
+                .get();
     }
 
     private static boolean takes(Executable method, Object[] arguments) {
@@ -217,8 +223,10 @@ public final class Reflection {
 
     private static Failure lacks(Object owner, String member) {
         Class<?> type = owner instanceof Class<?> own ? own : owner.getClass();
-        return Sandbox.fail(Failure.Kind.UNSUPPORTED, "this version of "
-                + type.getName() + " is not covered: it has no `" + member + "`");
+        return Sandbox.fail(
+                Failure.Kind.UNSUPPORTED,
+                "this version of " + type.getName() + " is not covered: it has no `" + member
+                        + "`");
     }
 
     /** Calls a public method without arguments. */
@@ -240,8 +248,10 @@ public final class Reflection {
             return type;
         }
         return Stream.concat(Stream.of(type.getSuperclass()), Stream.of(type.getInterfaces()))
-                .map(parent -> supertype(parent, name)).filter(Objects::nonNull)
-                .findFirst().orElse(null);
+                .map(parent -> supertype(parent, name))
+                .filter(Objects::nonNull)
+                .findFirst()
+                .orElse(null);
     }
 
     static boolean isInitialised(Class<?> type) {

@@ -38,6 +38,7 @@ public final class RunFolder {
     private static final Set<Path> CREATED = ConcurrentHashMap.newKeySet();
     /** Number of times that each native library has been loaded. */
     private static final Map<Path, Integer> LIBRARIES = new ConcurrentHashMap<>();
+
     private static final ThreadLocal<Boolean> IS_OWN_ACCESS = ThreadLocal.withInitial(() -> false);
 
     /** `name` is the same in all processes. */
@@ -51,10 +52,13 @@ public final class RunFolder {
         Files.createDirectories(HOST);
         System.setProperty("java.io.tmpdir", ROOT.toString());
         installRemote(patches);
-        patches.before("java.lang.Runtime", "load0",
+        patches.before(
+                "java.lang.Runtime",
+                "load0",
                 call -> call[2] = unsharedLibrary(Path.of((String) call[2])).toString());
-        patches.instead("org.apache.flink.configuration.ConfigurationUtils",
-                "parseTempDirectories", call -> new String[] {HOST.toString()});
+        patches.instead(
+                "org.apache.flink.configuration.ConfigurationUtils", "parseTempDirectories", call ->
+                        new String[] {HOST.toString()});
         // Flink resolves `..` before the JDK sees it.
         patches.instead("org.apache.flink.core.fs.local.LocalFileSystem", "pathToFile", call -> {
             String path = ((org.apache.flink.core.fs.Path) call[1]).getPath();
@@ -64,11 +68,15 @@ public final class RunFolder {
 
     /** A file sink asks for its file system in main, before its path can be redirected. */
     private static void installRemote(Patches patches) {
-        patches.instead("org.apache.flink.core.fs.FileSystem", "getUnguardedFileSystem",
+        patches.instead(
+                "org.apache.flink.core.fs.FileSystem",
+                "getUnguardedFileSystem",
                 call -> isRemote((URI) call[1]) ? LocalFileSystem.getSharedInstance() : null);
         patches.before("org.apache.flink.core.fs.local.LocalFileSystem", "pathToFile", call -> {
             if (isRemote(((org.apache.flink.core.fs.Path) call[1]).toUri())) {
-                throw Guard.forbid("opens " + call[1], "a run uses only local files",
+                throw Guard.forbid(
+                        "opens " + call[1],
+                        "a run uses only local files",
                         "give the job a local path");
             }
         });
@@ -83,7 +91,10 @@ public final class RunFolder {
         List<Written> files = new ArrayList<>();
         new TreeMap<>(CHANGED).forEach((file, writer) -> {
             if (writer.isPresent() && Files.isRegularFile(file)) {
-                files.add(new Written(ROOT.relativize(file).toString(), file, writer.get(),
+                files.add(new Written(
+                        ROOT.relativize(file).toString(),
+                        file,
+                        writer.get(),
                         COMMITTED.contains(file)));
             }
         });
@@ -203,7 +214,8 @@ public final class RunFolder {
             }
         } else if (Sandbox.request.job.folders.stream().noneMatch(real::startsWith)) {
             Path folder = deed == Deed.CREATES ? real : real.getParent();
-            throw Guard.forbid(deed.name().toLowerCase(Locale.ROOT) + " " + name,
+            throw Guard.forbid(
+                    deed.name().toLowerCase(Locale.ROOT) + " " + name,
                     "a run writes only in its own folder",
                     "give the job a relative path without `..`, or allow it with `--allow-access "
                             + folder + "`");

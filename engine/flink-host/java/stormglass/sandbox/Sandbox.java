@@ -20,14 +20,21 @@ import stormglass.jvm.Patches;
 /** The surroundings of the job's code during a request. */
 public final class Sandbox {
     private static final long TIME_OF_LOAD = 1_700_000_000_000L;
-    private static final StackWalker STACK = StackWalker.getInstance(Set.of(
-            StackWalker.Option.RETAIN_CLASS_REFERENCE, StackWalker.Option.SHOW_HIDDEN_FRAMES), 16);
-    private static final Set<String> COMMIT_METHODS = Set.of("commit", "commitAfterRecovery",
-            "recoverAndCommitInternal", "notifyCheckpointComplete");
+    private static final StackWalker STACK = StackWalker.getInstance(
+            Set.of(
+                    StackWalker.Option.RETAIN_CLASS_REFERENCE,
+                    StackWalker.Option.SHOW_HIDDEN_FRAMES),
+            16);
+    private static final Set<String> COMMIT_METHODS = Set.of(
+            "commit",
+            "commitAfterRecovery",
+            "recoverAndCommitInternal",
+            "notifyCheckpointComplete");
     private static final AtomicReference<Failure> FAILURE = new AtomicReference<>();
 
     /** The latest one, since threads of the job may outlast it. Null before the first Load. */
     static volatile Request request;
+
     static volatile boolean isTraced;
     private static volatile boolean isStepped;
     private static volatile Operator operator;
@@ -36,7 +43,10 @@ public final class Sandbox {
 
     /** A request that runs code of a job. */
     static final class Request {
-        enum Kind { LOAD, TASK }
+        enum Kind {
+            LOAD,
+            TASK
+        }
 
         final Kind kind;
         final JobCode job;
@@ -220,8 +230,12 @@ public final class Sandbox {
         for (StackTraceElement frame : stack) {
             if (WorkerLoader.NAME.equals(frame.getClassLoaderName())
                     && !JobCode.isLibrary(frame.getClassName())) {
-                return new StackTraceElement(frame.getClassName(), frame.getMethodName(),
-                        frame.getFileName(), frame.getLineNumber()).toString();
+                return new StackTraceElement(
+                                frame.getClassName(),
+                                frame.getMethodName(),
+                                frame.getFileName(),
+                                frame.getLineNumber())
+                        .toString();
             }
         }
         return null;
@@ -256,20 +270,21 @@ public final class Sandbox {
     static Class<?> caller() {
         return STACK.walk(frames -> frames.<Class<?>>map(StackFrame::getDeclaringClass)
                 .filter(type -> !Packages.GO_BETWEENS.contain(type.getName()))
-                .findFirst().orElse(Thread.class));
+                .findFirst()
+                .orElse(Thread.class));
     }
 
     /** Whether a class is being initialised that an earlier session might have initialised. */
     static boolean initialisesSharedClass() {
-        return STACK.walk(frames -> frames
-                .takeWhile(frame -> !JobCode.isUsers(frame.getDeclaringClass()))
-                .anyMatch(frame -> frame.getMethodName().equals("<clinit>")));
+        return STACK.walk(
+                frames -> frames.takeWhile(frame -> !JobCode.isUsers(frame.getDeclaringClass()))
+                        .anyMatch(frame -> frame.getMethodName().equals("<clinit>")));
     }
 
     /** Whether Flink has called for a commit, after a checkpoint or at a restore. */
     static boolean isCommitting() {
-        return STACK.walk(frames -> frames.anyMatch(frame ->
-                frame.getClassName().startsWith("org.apache.flink.")
+        return STACK.walk(frames ->
+                frames.anyMatch(frame -> frame.getClassName().startsWith("org.apache.flink.")
                         && COMMIT_METHODS.contains(frame.getMethodName())));
     }
 

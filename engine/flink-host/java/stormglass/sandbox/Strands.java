@@ -22,7 +22,8 @@ public final class Strands {
     /** A thread may swallow an interrupt on its way out. */
     private static final int LAST_TURNS = 3;
     /** The classes that measure timeouts, in one JDK or another. */
-    private static final String TIMED = """
+    private static final String TIMED =
+            """
             locks.AbstractQueuedSynchronizer locks.AbstractQueuedSynchronizer$ConditionObject
             ScheduledThreadPoolExecutor ScheduledThreadPoolExecutor$ScheduledFutureTask FutureTask
             CompletableFuture CompletableFuture$Signaller SynchronousQueue$TransferStack
@@ -30,6 +31,7 @@ public final class Strands {
 
     /** Null while the driver has the turn. */
     private static volatile Strand running;
+
     private static volatile Object monitorOfDriver = TURN;
 
     private static final class Strand {
@@ -37,6 +39,7 @@ public final class Strands {
         Operator owner = Sandbox.operator();
         /** The monitor in which it waits for its turn. */
         Object monitor = this;
+
         volatile long wakeAt = AT_ONCE;
         volatile boolean hasPermit;
 
@@ -55,8 +58,9 @@ public final class Strands {
             other.hasPermit = true;
             other.wake();
         }));
-        patches.before("java.lang.Thread", "interrupt\\(",
-                call -> find(call[0]).filter(other -> other != running).ifPresent(Strand::wake));
+        patches.before("java.lang.Thread", "interrupt\\(", call -> find(call[0])
+                .filter(other -> other != running)
+                .ifPresent(Strand::wake));
         patches.instead("java.lang.Thread", "join\\(J\\)", call -> join(call[0], (long) call[1]));
         patches.before("java.lang.Thread", "exit\\(", call -> {
             if (isCurrent()) {
@@ -68,7 +72,9 @@ public final class Strands {
         for (String name : TIMED.split("\\s")) {
             String type = "java.util.concurrent." + name;
             if (Object.class.getResource("/" + type.replace('.', '/') + ".class") != null) {
-                patches.filter(type, "nanoTime",
+                patches.filter(
+                        type,
+                        "nanoTime",
                         real -> hasVirtualClock() ? Time.Unnoticed.nanoTime() : real);
             }
         }
@@ -105,7 +111,8 @@ public final class Strands {
         int turns = 0;
         for (; nextWake() <= time; turns++) {
             long first = nextWake();
-            var ready = ALL.stream().filter(it -> mayRun(it) && it.wakeAt == first).toList();
+            var ready =
+                    ALL.stream().filter(it -> mayRun(it) && it.wakeAt == first).toList();
             run(ready.get(new SplittableRandom(Sandbox.callSeed() + turns).nextInt(ready.size())));
         }
         return turns > 0;
@@ -275,8 +282,9 @@ public final class Strands {
 
     private static boolean mayRun(Strand strand) {
         boolean isLockedOut = strand.monitor != monitorOfDriver && Thread.holdsLock(strand.monitor);
-        return !isLockedOut && (strand.wakeAt == AT_ONCE
-                || attemptOf(strand.owner) == attemptOf(Sandbox.operator()));
+        return !isLockedOut
+                && (strand.wakeAt == AT_ONCE
+                        || attemptOf(strand.owner) == attemptOf(Sandbox.operator()));
     }
 
     private static Operator.Attempt attemptOf(Operator operator) {
@@ -292,7 +300,8 @@ public final class Strands {
     }
 
     private static boolean isDriver() {
-        return Sandbox.request != null && Sandbox.request.driver == Thread.currentThread()
+        return Sandbox.request != null
+                && Sandbox.request.driver == Thread.currentThread()
                 && !Sandbox.isLoading();
     }
 
@@ -302,8 +311,11 @@ public final class Strands {
 
     private static boolean holdsMonitor() {
         long[] me = {Thread.currentThread().getId()};
-        return ManagementFactory.getThreadMXBean().getThreadInfo(me, true, false)[0]
-                .getLockedMonitors().length > 0;
+        return ManagementFactory.getThreadMXBean()
+                        .getThreadInfo(me, true, false)[0]
+                        .getLockedMonitors()
+                        .length
+                > 0;
     }
 
     private static Optional<Strand> find(Object thread) {

@@ -49,7 +49,8 @@ public final class Texts {
 
     /** A string as it is, and any other object as JSON. The kind of a row is left out. */
     public static String show(Object value) {
-        return value instanceof String text ? text
+        return value instanceof String text
+                ? text
                 : new Texts(Purpose.RECORD, Integer.MAX_VALUE).part(value);
     }
 
@@ -69,8 +70,8 @@ public final class Texts {
 
     /** The first 200 characters at most. */
     public static String brief(Object value) {
-        String text = value instanceof String own ? own
-                : new Texts(Purpose.RECORD, BRIEF).part(value);
+        String text =
+                value instanceof String own ? own : new Texts(Purpose.RECORD, BRIEF).part(value);
         if (text.length() <= BRIEF) {
             return text;
         }
@@ -82,8 +83,10 @@ public final class Texts {
     }
 
     static boolean isOrderedSetOrMap(Object value) {
-        return value instanceof SortedMap || value instanceof LinkedHashMap
-                || value instanceof SortedSet || value instanceof LinkedHashSet;
+        return value instanceof SortedMap
+                || value instanceof LinkedHashMap
+                || value instanceof SortedSet
+                || value instanceof LinkedHashSet;
     }
 
     private String part(Object value) {
@@ -145,7 +148,8 @@ public final class Texts {
 
     /** An enum can be a singleton. */
     private boolean mayHoldState(Enum<?> constant) {
-        return purpose == Purpose.FIELD && JobCode.isUsers(constant.getClass())
+        return purpose == Purpose.FIELD
+                && JobCode.isUsers(constant.getClass())
                 && Reflection.instanceFields(constant.getClass()).stream()
                         .anyMatch(field -> field.getDeclaringClass() != Enum.class);
     }
@@ -169,11 +173,13 @@ public final class Texts {
     }
 
     private void writeCollection(Collection<?> elements) {
-        if (elements instanceof List || isOrderedSetOrMap(elements)
+        if (elements instanceof List
+                || isOrderedSetOrMap(elements)
                 || elements instanceof Queue && !(elements instanceof PriorityQueue)) {
             writeArray(elements.toArray());
         } else {
-            List<String> parts = Stream.of(elements.toArray()).map(this::part).sorted().toList();
+            List<String> parts =
+                    Stream.of(elements.toArray()).map(this::part).sorted().toList();
             out.append('[').append(String.join(",", parts)).append(']');
         }
     }
@@ -223,7 +229,8 @@ public final class Texts {
     /** Whichever loader has the job, so that the rows of a mini cluster read the same. */
     private static boolean isRoleOfUser(Class<?> role) {
         return role.getClassLoader() != Texts.class.getClassLoader()
-                && !role.getModule().isNamed() && !JobCode.isLibrary(role.getName());
+                && !role.getModule().isNamed()
+                && !JobCode.isLibrary(role.getName());
     }
 
     private boolean isShown(Field field) {

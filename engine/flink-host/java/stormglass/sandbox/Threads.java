@@ -39,24 +39,37 @@ final class Threads {
             }
         });
         // The pool of a shared library outlives a session, so only its threads see it stop.
-        patches.instead(pool, "runStateAtLeast",
+        patches.instead(
+                pool,
+                "runStateAtLeast",
                 call -> RETIRED.contains(Thread.currentThread()) ? true : null);
-        patches.instead("java.util.Timer", "sched\\(", call ->
-                schedule((Timer) call[0], (TimerTask) call[1], (long) call[2], (long) call[3]));
-        patches.filter("java.util.Timer", "currentTimeMillis",
+        patches.instead(
+                "java.util.Timer",
+                "sched\\(",
+                call -> schedule(
+                        (Timer) call[0], (TimerTask) call[1], (long) call[2], (long) call[3]));
+        patches.filter(
+                "java.util.Timer",
+                "currentTimeMillis",
                 real -> takeTurnsFor(Sandbox.caller()) ? Sandbox.now() : real);
         // Whether these start a thread depends on the past, so the caller does their work.
         String forks = "java.util.concurrent.ForkJoin";
         patches.instead(forks + "Pool", "execute|submit\\(.*Task;$", call -> runInPlace(call[1]));
         patches.instead(forks + "Task", "fork\\(", call -> runInPlace(call[0]));
         patches.before(forks + "Pool", "invoke", call -> refuse("invokes a ForkJoinPool"));
-        patches.before("java.util.concurrent.CompletableFuture$DelayedExecutor", "execute",
+        patches.before(
+                "java.util.concurrent.CompletableFuture$DelayedExecutor",
+                "execute",
                 call -> refuse("hands work to a delayed executor"));
         // A timeout on the virtual clock would race with the JDK's threads for these files.
-        patches.before("sun.nio.ch.SimpleAsynchronousFileChannelImpl", "<init>",
+        patches.before(
+                "sun.nio.ch.SimpleAsynchronousFileChannelImpl",
+                "<init>",
                 call -> call[call.length - 1] = Executors.newDirectExecutorService());
         if (Runtime.version().feature() >= 21) {
-            patches.before("java.lang.VirtualThread", "start\\(",
+            patches.before(
+                    "java.lang.VirtualThread",
+                    "start\\(",
                     call -> refuse("starts a virtual thread"));
         }
         patches.before("sun.nio.ch.SelectorImpl", "lockAndDoSelect", call -> {
@@ -67,14 +80,18 @@ final class Threads {
             }
         });
         // It would never run, and would keep its worker's classes.
-        patches.instead("java.lang.Runtime", "addShutdownHook",
+        patches.instead(
+                "java.lang.Runtime",
+                "addShutdownHook",
                 call -> JobCode.isJobs(Sandbox.caller()) ? call[1] : null);
     }
 
     /** Returns null if the thread is to start now. */
     private static Object start(Thread thread) {
         Class<?> caller = Sandbox.caller();
-        if (thread instanceof ForkJoinWorkerThread || Strands.has(thread) || !isJobs(caller)
+        if (thread instanceof ForkJoinWorkerThread
+                || Strands.has(thread)
+                || !isJobs(caller)
                 || thread.getClass().getName().equals("java.util.TimerThread")) {
             return null;
         }
@@ -91,7 +108,9 @@ final class Threads {
     }
 
     private static Failure forbidClient() {
-        return Guard.forbid("starts the client of a server", "a run uses no network",
+        return Guard.forbid(
+                "starts the client of a server",
+                "a run uses no network",
                 "allow that server with `--allow-access HOST:PORT`");
     }
 
@@ -105,9 +124,11 @@ final class Threads {
         if (!takeTurnsFor(Sandbox.caller())) {
             return null;
         }
-        ForkJoinTask<?> task = work instanceof ForkJoinTask<?> own ? own
-                : work instanceof Callable<?> call ? ForkJoinTask.adapt(call)
-                : ForkJoinTask.adapt((Runnable) work);
+        ForkJoinTask<?> task = work instanceof ForkJoinTask<?> own
+                ? own
+                : work instanceof Callable<?> call
+                        ? ForkJoinTask.adapt(call)
+                        : ForkJoinTask.adapt((Runnable) work);
         Reflection.call(ForkJoinTask.class, task, "doExec");
         return task;
     }
@@ -147,7 +168,8 @@ final class Threads {
 
     private static boolean areAllFree() {
         Operator running = Sandbox.operator();
-        return Sandbox.isLoading() || running != null && running.mayStartThreads
+        return Sandbox.isLoading()
+                || running != null && running.mayStartThreads
                 || Thread.currentThread() != Sandbox.request.driver && !Strands.isCurrent();
     }
 
@@ -168,7 +190,8 @@ final class Threads {
         threads.forEach(Thread::interrupt);
         // Tasks must find the pools of shared libraries empty.
         long deadline = System.currentTimeMillis() + EXIT_MS;
-        while (Sandbox.isLoading() && threads.stream().anyMatch(Thread::isAlive)
+        while (Sandbox.isLoading()
+                && threads.stream().anyMatch(Thread::isAlive)
                 && System.currentTimeMillis() < deadline) {
             Thread.yield();
         }
@@ -186,7 +209,8 @@ final class Threads {
             return;
         }
         for (Object entry : ((Object[]) Reflection.read(locals, "table")).clone()) {
-            if (entry != null && ((Reference<?>) entry).get() instanceof ThreadLocal<?> local
+            if (entry != null
+                    && ((Reference<?>) entry).get() instanceof ThreadLocal<?> local
                     && !Packages.INSIDE_JDK.contain(local.getClass().getName())) {
                 local.remove();
             }

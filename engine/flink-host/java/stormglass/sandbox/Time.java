@@ -45,22 +45,29 @@ public class Time {
     }
 
     static void install(Patches patches) {
-        for (String type : List.of("java.util.Date", "java.util.GregorianCalendar",
-                "sun.util.locale.provider.CalendarProviderImpl", "java.time.Clock$SystemClock",
+        for (String type : List.of(
+                "java.util.Date",
+                "java.util.GregorianCalendar",
+                "sun.util.locale.provider.CalendarProviderImpl",
+                "java.time.Clock$SystemClock",
                 "java.time.Clock$SystemInstantSource")) {
             patches.filter(type, "currentTimeMillis", real -> readForCaller());
         }
-        patches.instead("java.time.Clock", "currentInstant",
-                call -> Instant.ofEpochMilli(readForCaller()));
+        patches.instead(
+                "java.time.Clock", "currentInstant", call -> Instant.ofEpochMilli(readForCaller()));
         // The start of a task is timed by the virtual clock, and must not end before it begins.
-        patches.filter("org.apache.flink.runtime.checkpoint.SubTaskInitializationMetricsBuilder",
-                "currentTimeMillis", real -> Math.max((long) real, Sandbox.now()));
+        patches.filter(
+                "org.apache.flink.runtime.checkpoint.SubTaskInitializationMetricsBuilder",
+                "currentTimeMillis",
+                real -> Math.max((long) real, Sandbox.now()));
         // The cache of a top-N expires with its time to live. Compiled code must outlast a jump.
         for (int version = 30; version < 40; version++) {
             String guava = "org.apache.flink.shaded.guava" + version + ".com.google.common";
             patches.instead(guava + ".base.Ticker$1", "read", call -> Unnoticed.nanoTime());
         }
-        patches.filter("org.apache.flink.table.runtime.generated.CompileUtils", "ofMinutes",
+        patches.filter(
+                "org.apache.flink.table.runtime.generated.CompileUtils",
+                "ofMinutes",
                 real -> Duration.ofNanos(Long.MAX_VALUE));
         patches.before("java.util.concurrent.TimeUnit", "sleep", call -> {
             if (isSimulated(Sandbox.caller()) && !Thread.currentThread().isInterrupted()) {
@@ -112,7 +119,8 @@ public class Time {
     }
 
     static boolean wasJustRead(long value) {
-        return Sandbox.request != null && lead().readings > 0
+        return Sandbox.request != null
+                && lead().readings > 0
                 && (value == ofThread() || value / NANOS_PER_MS == ofThread());
     }
 

@@ -52,12 +52,26 @@ import stormglass.jvm.Unseeded;
 /** What stands for an object whose fields are caches or encodings, and not its value. */
 final class Views {
     private static final List<Class<?>> AS_STRING = List.of(
-            CharSequence.class, Character.class, UUID.class, URI.class, URL.class, File.class,
-            Path.class, Pattern.class, Locale.class, Currency.class, BitSet.class,
-            InetAddress.class, Throwable.class, java.nio.charset.Charset.class,
-            java.sql.Timestamp.class, StringData.class, TimestampData.class);
+            CharSequence.class,
+            Character.class,
+            UUID.class,
+            URI.class,
+            URL.class,
+            File.class,
+            Path.class,
+            Pattern.class,
+            Locale.class,
+            Currency.class,
+            BitSet.class,
+            InetAddress.class,
+            Throwable.class,
+            java.nio.charset.Charset.class,
+            java.sql.Timestamp.class,
+            StringData.class,
+            TimestampData.class);
     /** By the end of the name of a supertype, since the libraries are the job's. */
     private static final Map<String, UnaryOperator<Object>> BY_SUPERTYPE = new LinkedHashMap<>();
+
     private static final ClassValue<UnaryOperator<Object>> BY_CLASS = new ClassValue<>() {
         @Override
         protected UnaryOperator<Object> computeValue(Class<?> type) {
@@ -68,7 +82,9 @@ final class Views {
             }
             return BY_SUPERTYPE.keySet().stream()
                     .filter(name -> Reflection.supertype(type, name) != null)
-                    .findFirst().map(BY_SUPERTYPE::get).orElse(UnaryOperator.identity());
+                    .findFirst()
+                    .map(BY_SUPERTYPE::get)
+                    .orElse(UnaryOperator.identity());
         }
     };
 
@@ -91,8 +107,9 @@ final class Views {
         add(Row.class, Views::row);
         add(DecimalData.class, DecimalData::toBigDecimal);
         add(GenericRowData.class, row -> Reflection.read(row, "fields"));
-        add(BinarySection.class, binary -> HexFormat.of().formatHex(BinarySegmentUtils
-                .copyToBytes(binary.getSegments(), binary.getOffset(), binary.getSizeInBytes())));
+        add(BinarySection.class, binary -> HexFormat.of()
+                .formatHex(BinarySegmentUtils.copyToBytes(
+                        binary.getSegments(), binary.getOffset(), binary.getSizeInBytes())));
         BY_SUPERTYPE.put("jackson.databind.JsonNode", Views::json);
         BY_SUPERTYPE.put("gson.JsonElement", Views::json);
         BY_SUPERTYPE.put("org.json.JSONObject", object -> Reflection.read(object, "map"));
@@ -104,10 +121,11 @@ final class Views {
         BY_SUPERTYPE.put("protobuf.MessageOrBuilder", Views::protobuf);
         BY_SUPERTYPE.put("protobuf.MessageLite", lite -> Reflection.ask(lite, "toByteArray"));
         BY_SUPERTYPE.put("protobuf.ByteString", bytes -> Reflection.ask(bytes, "toByteArray"));
-        BY_SUPERTYPE.put("protobuf.Descriptors$GenericDescriptor",
+        BY_SUPERTYPE.put(
+                "protobuf.Descriptors$GenericDescriptor",
                 descriptor -> Reflection.ask(descriptor, "getName"));
-        BY_SUPERTYPE.put(".AbstractParameterTool",
-                parameters -> Reflection.ask(parameters, "toMap"));
+        BY_SUPERTYPE.put(
+                ".AbstractParameterTool", parameters -> Reflection.ask(parameters, "toMap"));
         BY_SUPERTYPE.put("collect.Multimap", multimap -> Reflection.ask(multimap, "asMap"));
         BY_SUPERTYPE.put("scala.collection.Iterable", Views::scala);
     }
@@ -118,7 +136,8 @@ final class Views {
     }
 
     private static <T> void add(Class<T> type, Function<T, Object> view) {
-        BY_SUPERTYPE.put(type.getName(),
+        BY_SUPERTYPE.put(
+                type.getName(),
                 value -> type.isInstance(value) ? view.apply(type.cast(value)) : value);
     }
 
@@ -177,10 +196,10 @@ final class Views {
         if (value instanceof RowData row) {
             Map<Object, Object> fields = new LinkedHashMap<>();
             for (int i = 0; i < parts.size(); i++) {
-                Object field = RowData.createFieldGetter(parts.get(i).copy(true), i)
-                        .getFieldOrNull(row);
-                fields.put(LogicalTypeChecks.getFieldNames(type).get(i),
-                        decode(field, parts.get(i)));
+                Object field =
+                        RowData.createFieldGetter(parts.get(i).copy(true), i).getFieldOrNull(row);
+                fields.put(
+                        LogicalTypeChecks.getFieldNames(type).get(i), decode(field, parts.get(i)));
             }
             return fields;
         }
@@ -198,6 +217,7 @@ final class Views {
     private static List<Object> elements(ArrayData array, LogicalType type) {
         ArrayData.ElementGetter getter = ArrayData.createElementGetter(type.copy(true));
         return IntStream.range(0, array.size())
-                .mapToObj(i -> decode(getter.getElementOrNull(array, i), type)).toList();
+                .mapToObj(i -> decode(getter.getElementOrNull(array, i), type))
+                .toList();
     }
 }

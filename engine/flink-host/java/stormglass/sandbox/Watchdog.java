@@ -16,16 +16,19 @@ public final class Watchdog {
     private static Request watched;
     /** Counted in ticks, so that a suspended machine does not use it up. */
     private static long spentMs;
+
     private static long spentForbiddenMs;
 
     /** Watches each request from `Sandbox.enter` or `enterLoad` to `leave`. */
     public static void start(long timeoutMs, Consumer<Failure> lastAnswer) {
-        Thread watchdog = new Thread(() -> {
-            while (true) {
-                LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(TICK_MS));
-                tick(timeoutMs, lastAnswer);
-            }
-        }, "watchdog");
+        Thread watchdog = new Thread(
+                () -> {
+                    while (true) {
+                        LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(TICK_MS));
+                        tick(timeoutMs, lastAnswer);
+                    }
+                },
+                "watchdog");
         watchdog.setDaemon(true);
         watchdog.start();
     }
@@ -60,11 +63,15 @@ public final class Watchdog {
     }
 
     private static Failure lost(long limitMs) {
-        String place = Stream
-                .concat(Stream.of(watched.driver), Thread.getAllStackTraces().keySet().stream())
-                .map(Guard::place).filter(found -> !found.isEmpty()).findFirst()
+        String place = Stream.concat(
+                        Stream.of(watched.driver), Thread.getAllStackTraces().keySet().stream())
+                .map(Guard::place)
+                .filter(found -> !found.isEmpty())
+                .findFirst()
                 .orElseGet(() -> " at " + watched.driver.getStackTrace()[0]);
-        return new Failure(Failure.Kind.LOST, "the job is still" + place + " after " + limitMs
-                + " ms of real time: look there for a loop or a wait without end");
+        return new Failure(
+                Failure.Kind.LOST,
+                "the job is still" + place + " after " + limitMs
+                        + " ms of real time: look there for a loop or a wait without end");
     }
 }

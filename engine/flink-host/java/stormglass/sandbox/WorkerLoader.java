@@ -26,19 +26,28 @@ final class WorkerLoader extends ClassLoader {
     static void install(Patches patches) {
         // The hooks run while classes are loaded, so they must not load this one.
         Objects.requireNonNull(Jars.class);
-        patches.before("java.lang.Class", "forName\\(Ljava/lang/String;ZLjava/lang/ClassLoader;\\)",
+        patches.before(
+                "java.lang.Class",
+                "forName\\(Ljava/lang/String;ZLjava/lang/ClassLoader;\\)",
                 call -> call[3] = workerFor(call[3]));
-        patches.before("java.lang.Thread", "setContextClassLoader",
-                call -> call[1] = workerFor(call[1]));
+        patches.before(
+                "java.lang.Thread", "setContextClassLoader", call -> call[1] = workerFor(call[1]));
         // Flink compiles generated code once for each loader, and most of it needs no worker's.
-        patches.before("org.apache.flink.table.runtime.generated.CompileUtils", "compile\\(",
+        patches.before(
+                "org.apache.flink.table.runtime.generated.CompileUtils",
+                "compile\\(",
                 call -> call[1] = call[1] instanceof WorkerLoader worker
-                        && !worker.job.jars.isNamedIn((String) call[3])
-                        ? getSystemClassLoader() : call[1]);
+                                && !worker.job.jars.isNamedIn((String) call[3])
+                        ? getSystemClassLoader()
+                        : call[1]);
         // Avro would hand the classes of one worker to the next.
-        patches.filter("org.apache.avro.specific.SpecificData", "classCache", shared ->
-                Thread.currentThread().getContextClassLoader() instanceof WorkerLoader worker
-                        ? worker.classesOfAvro : new ConcurrentHashMap<>());
+        patches.filter(
+                "org.apache.avro.specific.SpecificData",
+                "classCache",
+                shared -> Thread.currentThread().getContextClassLoader()
+                                instanceof WorkerLoader worker
+                        ? worker.classesOfAvro
+                        : new ConcurrentHashMap<>());
     }
 
     /** The running worker in the place of the libraries' loader; any other loader as it is. */
@@ -56,8 +65,10 @@ final class WorkerLoader extends ClassLoader {
 
     /** Whether nothing that its tasks did has left a trace in it. */
     boolean isAsNew() {
-        return influences.isEmpty() && classesOfAvro.isEmpty() && defined.stream()
-                .allMatch(type -> job.jars.code(type.getName()).hasOnlyConstants());
+        return influences.isEmpty()
+                && classesOfAvro.isEmpty()
+                && defined.stream()
+                        .allMatch(type -> job.jars.code(type.getName()).hasOnlyConstants());
     }
 
     @Override

@@ -25,8 +25,10 @@ enum Connector {
     }
 
     static Connector named(String name) {
-        return Stream.of(values()).filter(family -> family.names.matcher(name).matches())
-                .findFirst().orElseThrow();
+        return Stream.of(values())
+                .filter(family -> family.names.matcher(name).matches())
+                .findFirst()
+                .orElseThrow();
     }
 
     boolean isAny(Connector... families) {

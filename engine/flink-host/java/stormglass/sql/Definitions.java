@@ -80,7 +80,8 @@ final class Definitions {
                 set(set.getKey().get().strip(), set.getValue().orElseThrow().strip());
             }
         } else if (operation instanceof ResetOperation reset) {
-            Set<String> keys = new TreeSet<>(flink.getConfig().getConfiguration().keySet());
+            Set<String> keys =
+                    new TreeSet<>(flink.getConfig().getConfiguration().keySet());
             keys.add(MODE);
             for (String key : reset.getKey().map(Set::of).orElse(keys)) {
                 set(key, spec.options().getString(key, null));
@@ -94,8 +95,9 @@ final class Definitions {
                 tables.catalogTypes.put(name, catalog.getProperties().get("type"));
             }
         } else if (operation instanceof UseModulesOperation use) {
-            flink.useModules(Stream.concat(use.getModuleNames().stream(),
-                    Stream.of(tables.factoryIdentifier())).toArray(String[]::new));
+            flink.useModules(Stream.concat(
+                            use.getModuleNames().stream(), Stream.of(tables.factoryIdentifier()))
+                    .toArray(String[]::new));
         } else if (operation instanceof CreateTableOperation table) {
             create(table);
         } else if (operation instanceof ExecutePlanOperation) {
@@ -158,8 +160,10 @@ final class Definitions {
         boolean ignoreIfExists = false;
         catalogs.createTable(table.toResolvedCatalogTable(), name, ignoreIfExists);
         tables.declare(name, table.getOptions());
-        Operation insert = flink.getParser().parse("INSERT INTO " + name.asSerializableString()
-                + "\n" + table.getDefinitionQuery()).get(0);
+        Operation insert = flink.getParser()
+                .parse("INSERT INTO " + name.asSerializableString() + "\n"
+                        + table.getDefinitionQuery())
+                .get(0);
         if (!table.getOptions().containsKey("connector") && !needsStorage(name)) {
             hideBehindView(name, table.getResolvedSchema(), table.getDefinitionQuery());
         }
@@ -184,15 +188,21 @@ final class Definitions {
         StringJoiner values = new StringJoiner(", ");
         for (Column column : selected) {
             var from = column.getDataType().getLogicalType().copy(true);
-            var to = table.getColumn(column.getName()).orElseThrow()
-                    .getDataType().getLogicalType().copy(true);
+            var to = table.getColumn(column.getName())
+                    .orElseThrow()
+                    .getDataType()
+                    .getLogicalType()
+                    .copy(true);
             String value = EncodingUtils.escapeIdentifier(column.getName());
             // The cast of a timestamp makes a time attribute a plain value.
-            values.add(from.equals(to) && !from.is(LogicalTypeFamily.TIMESTAMP) ? value
-                    : "CAST(" + value + " AS " + to.asSerializableString() + ") AS " + value);
+            values.add(
+                    from.equals(to) && !from.is(LogicalTypeFamily.TIMESTAMP)
+                            ? value
+                            : "CAST(" + value + " AS " + to.asSerializableString() + ") AS "
+                                    + value);
         }
-        flink.executeSql("CREATE TEMPORARY VIEW " + name.asSerializableString()
-                + " AS SELECT " + values + " FROM (" + query + "\n)");
+        flink.executeSql("CREATE TEMPORARY VIEW " + name.asSerializableString() + " AS SELECT "
+                + values + " FROM (" + query + "\n)");
     }
 
     void requireStreaming() {
@@ -222,8 +232,12 @@ final class Definitions {
         if (isNew) {
             tables.declare(name, options);
         }
-        if (options.containsKey(KEY_OF_HUDI) && !table.isTemporary()
-                && catalogs.getTableOrError(name).getResolvedSchema().getPrimaryKey().isEmpty()) {
+        if (options.containsKey(KEY_OF_HUDI)
+                && !table.isTemporary()
+                && catalogs.getTableOrError(name)
+                        .getResolvedSchema()
+                        .getPrimaryKey()
+                        .isEmpty()) {
             flink.executeSql("ALTER TABLE " + name + " ADD PRIMARY KEY (`"
                     + options.get(KEY_OF_HUDI).replaceAll("\\s*,\\s*", "`,`") + "`) NOT ENFORCED");
         }

@@ -30,14 +30,17 @@ final class FilePartitions implements Serializable {
                 : List.of();
         columns = table.indexes(names);
         types = IntStream.of(columns)
-                .mapToObj(at -> table.physical.get(at).getDataType().getLogicalType()).toList();
+                .mapToObj(at -> table.physical.get(at).getDataType().getLogicalType())
+                .toList();
         nameOfNull = table.option("partition.default-name", "__DEFAULT_PARTITION__");
     }
 
     /** Empty unless the record is from a folder. Other records have all columns. */
     static Optional<Path> path(SourceRecord record) {
-        return record.headers().stream().filter(header -> header.name().equals("file.path"))
-                .findAny().map(path -> new Path(new String(path.value(), StandardCharsets.UTF_8)));
+        return record.headers().stream()
+                .filter(header -> header.name().equals("file.path"))
+                .findAny()
+                .map(path -> new Path(new String(path.value(), StandardCharsets.UTF_8)));
     }
 
     void fill(Object[] row, Path path) {
@@ -58,11 +61,14 @@ final class FilePartitions implements Serializable {
             case BIGINT -> Long.valueOf(text);
             case FLOAT -> Float.valueOf(text);
             case DOUBLE -> Double.valueOf(text);
-            case DECIMAL -> DecimalData.fromBigDecimal(new BigDecimal(text),
-                    LogicalTypeChecks.getPrecision(type), LogicalTypeChecks.getScale(type));
+            case DECIMAL ->
+                DecimalData.fromBigDecimal(
+                        new BigDecimal(text),
+                        LogicalTypeChecks.getPrecision(type),
+                        LogicalTypeChecks.getScale(type));
             case DATE -> (int) LocalDate.parse(text).toEpochDay();
             case TIMESTAMP_WITHOUT_TIME_ZONE ->
-                    TimestampData.fromLocalDateTime(LocalDateTime.parse(text));
+                TimestampData.fromLocalDateTime(LocalDateTime.parse(text));
             default -> throw new IllegalArgumentException("no folder has a value of " + type);
         };
     }

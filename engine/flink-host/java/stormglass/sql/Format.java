@@ -23,6 +23,7 @@ record Format(String name, String declared, String side, DynamicTableFactory.Con
     /** The formats in which the SQL engine can write input. */
     static final Set<String> KNOWN =
             Set.of("csv", "json", "debezium-json", "canal-json", "maxwell-json", "raw");
+
     private static final Pattern WITH_CHANGES =
             Pattern.compile("debezium|canal|maxwell|ogg|changelog|cdc");
 
@@ -73,8 +74,12 @@ record Format(String name, String declared, String side, DynamicTableFactory.Con
         if (isStandIn()) {
             options.setString("map-null-key.mode", "LITERAL");
         } else {
-            FactoryUtil.validateUnconsumedKeys(name, options.keySet(), factory.optionalOptions()
-                    .stream().map(ConfigOption::key).collect(Collectors.toSet()));
+            FactoryUtil.validateUnconsumedKeys(
+                    name,
+                    options.keySet(),
+                    factory.optionalOptions().stream()
+                            .map(ConfigOption::key)
+                            .collect(Collectors.toSet()));
         }
         return options;
     }

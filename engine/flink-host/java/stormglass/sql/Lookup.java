@@ -27,6 +27,7 @@ import stormglass.connectors.SourceRecord;
 public final class Lookup extends LookupFunction {
     /** By table. They stand for an outside system, so no restore changes them. */
     private static final Map<String, List<SourceRecord>> STORED = new HashMap<>();
+
     private static final Set<List<?>> POSITIONS = new HashSet<>();
 
     private final String table;
@@ -35,6 +36,7 @@ public final class Lookup extends LookupFunction {
     private final int[] primaryKey;
     /** Null without a partial cache. Flink would share it among the workers of this JVM. */
     private final LookupCache cache;
+
     private final Map<RowData, GenericRowData> byPrimaryKey = new HashMap<>();
     private final Map<RowData, List<RowData>> byColumns = new HashMap<>();
     private int applied;
@@ -69,8 +71,10 @@ public final class Lookup extends LookupFunction {
         if (rows <= 0 || table.options.containsKey("lookup.cache")) {
             return null;
         }
-        var older = DefaultLookupCache.newBuilder().maximumSize(rows).cacheMissingKey(
-                Boolean.parseBoolean(table.option("lookup.cache.caching-missing-key", "true")));
+        var older = DefaultLookupCache.newBuilder()
+                .maximumSize(rows)
+                .cacheMissingKey(Boolean.parseBoolean(
+                        table.option("lookup.cache.caching-missing-key", "true")));
         table.duration("lookup.cache.ttl").ifPresent(older::expireAfterWrite);
         return older.build();
     }

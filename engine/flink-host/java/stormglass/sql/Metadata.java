@@ -19,15 +19,24 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
     interface Reader extends Function<SourceRecord, Object>, Serializable {}
 
     private static final Map<String, String> OF_CDC = Map.of(
-            "op_ts", "source.timestamp", "database_name", "source.database",
-            "schema_name", "source.schema", "table_name", "source.table");
-    private static final Metadata TIMESTAMP = of(DataTypes.TIMESTAMP_LTZ(3).notNull(),
+            "op_ts",
+            "source.timestamp",
+            "database_name",
+            "source.database",
+            "schema_name",
+            "source.schema",
+            "table_name",
+            "source.table");
+    private static final Metadata TIMESTAMP = of(
+            DataTypes.TIMESTAMP_LTZ(3).notNull(),
             record -> TimestampData.fromEpochMillis(record.timestamp()));
 
     /** By key, in the order of Flink's connector for Kafka. */
     static Map<String, Metadata> readable(Table table) {
         Map<String, Metadata> all = new LinkedHashMap<>();
-        table.format.decoding().listReadableMetadata()
+        table.format
+                .decoding()
+                .listReadableMetadata()
                 .forEach((key, type) -> all.put("value." + key, new Metadata(type, key, null)));
         if (table.connector == Connector.CDC) {
             new TreeMap<>(OF_CDC).forEach((key, own) -> all.put(key, all.remove("value." + own)));
@@ -35,12 +44,20 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
         String name = table.context.getObjectIdentifier().getObjectName();
         // The topics take turns in the partitions of the table.
         String[] topics = table.option("topic", name).split("\\s*;\\s*");
-        all.put("topic", of(DataTypes.STRING().notNull(),
-                record -> StringData.fromString(topics[record.partition() % topics.length])));
-        all.put("partition",
+        all.put(
+                "topic",
+                of(
+                        DataTypes.STRING().notNull(),
+                        record ->
+                                StringData.fromString(topics[record.partition() % topics.length])));
+        all.put(
+                "partition",
                 of(DataTypes.INT().notNull(), record -> record.partition() / topics.length));
-        all.put("headers", of(
-                DataTypes.MAP(DataTypes.STRING(), DataTypes.BYTES()).notNull(), Metadata::headers));
+        all.put(
+                "headers",
+                of(
+                        DataTypes.MAP(DataTypes.STRING(), DataTypes.BYTES()).notNull(),
+                        Metadata::headers));
         all.put("leader-epoch", of(DataTypes.INT(), record -> 0));
         all.put("offset", of(DataTypes.BIGINT().notNull(), SourceRecord::offset));
         all.put("timestamp", TIMESTAMP);
@@ -53,9 +70,11 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
 
     private static Metadata standIn(String key, DataType type) {
         if (key.equals("file.path") || key.equals("file.name")) {
-            return of(DataTypes.STRING(), record -> StringData.fromString(FilePartitions
-                    .path(record).map(path -> key.endsWith("name") ? path.getName() : "" + path)
-                    .orElse(key)));
+            return of(
+                    DataTypes.STRING(),
+                    record -> StringData.fromString(FilePartitions.path(record)
+                            .map(path -> key.endsWith("name") ? path.getName() : "" + path)
+                            .orElse(key)));
         }
         if (type.getLogicalType().is(LogicalTypeFamily.TIMESTAMP)) {
             return TIMESTAMP;

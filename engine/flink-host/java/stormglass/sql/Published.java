@@ -40,7 +40,8 @@ final class Published {
             field.forEach(item -> items.add(show(item)));
             return items.toString();
         }
-        return field.has("float") ? field.get("float").asText()
+        return field.has("float")
+                ? field.get("float").asText()
                 : field.has("bytes") ? field.get("bytes").toString() : field.toString();
     }
 
@@ -61,18 +62,22 @@ final class Published {
             ArrayData values = map.valueArray();
             LogicalType ofValues = type instanceof MultisetType ? new IntType() : parts.get(1);
             return list(map.size(), at -> JSON.arrayNode()
-                    .add(element(keys, at, parts.get(0))).add(element(values, at, ofValues)));
+                    .add(element(keys, at, parts.get(0)))
+                    .add(element(values, at, ofValues)));
         }
-        return value == null ? JSON.nullNode() : switch (type.getTypeRoot()) {
-            case BOOLEAN -> JSON.booleanNode((Boolean) value);
-            case TINYINT, SMALLINT, INTEGER, BIGINT ->
-                    JSON.numberNode(((Number) value).longValue());
-            case FLOAT, DOUBLE -> Double.isFinite(((Number) value).doubleValue())
-                    ? JSON.objectNode().put("float", value.toString())
-                    : JSON.textNode(value.toString());
-            case BINARY, VARBINARY -> JSON.objectNode().put("bytes", (byte[]) value);
-            default -> JSON.textNode(text(value, type));
-        };
+        return value == null
+                ? JSON.nullNode()
+                : switch (type.getTypeRoot()) {
+                    case BOOLEAN -> JSON.booleanNode((Boolean) value);
+                    case TINYINT, SMALLINT, INTEGER, BIGINT ->
+                        JSON.numberNode(((Number) value).longValue());
+                    case FLOAT, DOUBLE ->
+                        Double.isFinite(((Number) value).doubleValue())
+                                ? JSON.objectNode().put("float", value.toString())
+                                : JSON.textNode(value.toString());
+                    case BINARY, VARBINARY -> JSON.objectNode().put("bytes", (byte[]) value);
+                    default -> JSON.textNode(text(value, type));
+                };
     }
 
     private static JsonNode list(int size, IntFunction<JsonNode> item) {
@@ -85,11 +90,12 @@ final class Published {
             case DECIMAL -> ((DecimalData) value).toBigDecimal().toPlainString();
             case DATE -> DateTimeUtils.formatDate((int) value);
             case TIME_WITHOUT_TIME_ZONE ->
-                    timestamp(TimestampData.fromEpochMillis((int) value), type).split(" ")[1];
+                timestamp(TimestampData.fromEpochMillis((int) value), type).split(" ")[1];
             case TIMESTAMP_WITHOUT_TIME_ZONE -> timestamp((TimestampData) value, type);
             case TIMESTAMP_WITH_LOCAL_TIME_ZONE -> timestamp((TimestampData) value, type) + "Z";
-            case RAW -> Texts.show(((RawValueData<Object>) value)
-                    .toObject(((RawType<Object>) type).getTypeSerializer()));
+            case RAW ->
+                Texts.show(((RawValueData<Object>) value)
+                        .toObject(((RawType<Object>) type).getTypeSerializer()));
             default -> value.toString();
         };
     }

@@ -27,12 +27,14 @@ public record Refusal(
         }
         String type = root.getClass().getSimpleName();
         String phase = thrown instanceof SqlParserException ? "parse" : "plan";
-        boolean isInternal = INTERNAL.matcher(type).matches()
-                && Sandbox.userFrame(root.getStackTrace()) == null;
+        boolean isInternal =
+                INTERNAL.matcher(type).matches() && Sandbox.userFrame(root.getStackTrace()) == null;
         // Calcite adds the line and the column to its cause.
-        Throwable placed = causes.stream().limit(2)
+        Throwable placed = causes.stream()
+                .limit(2)
                 .filter(cause -> cause.getClass().getSimpleName().equals("CalciteContextException"))
-                .findFirst().orElse(root);
+                .findFirst()
+                .orElse(root);
         String message = Objects.requireNonNullElse(placed.getMessage(), failure.getMessage());
         if (root instanceof ClassNotFoundException) {
             if (message.startsWith("org.apache.flink.client.python.")) {
@@ -40,13 +42,16 @@ public record Refusal(
             }
             message += "; name its jar with ADD JAR or --class-path";
         }
-        return new Failure(new Refusal(statement.number(), statement.line(), phase, isInternal),
+        return new Failure(
+                new Refusal(statement.number(), statement.line(), phase, isInternal),
                 type + ": " + Failures.repeatable(message.split("\\RWas expecting one of")[0]));
     }
 
     static Failure ofEmptyJob(String sink) {
-        return new Failure(new Refusal(0, 1, "plan", false), sink == null
-                ? "the script has neither an INSERT nor a query"
-                : "the script has no INSERT into `" + sink + "`");
+        return new Failure(
+                new Refusal(0, 1, "plan", false),
+                sink == null
+                        ? "the script has neither an INSERT nor a query"
+                        : "the script has no INSERT into `" + sink + "`");
     }
 }

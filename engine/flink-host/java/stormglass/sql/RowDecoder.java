@@ -25,9 +25,11 @@ import stormglass.connectors.SourceRecord;
 final class RowDecoder implements Decoder {
     /** Null if the records have no keys. */
     private final DeserializationSchema<RowData> keys;
+
     private final DeserializationSchema<RowData> values;
     /** The lines of files, which lack the columns of their partitions. Null without partitions. */
     private final DeserializationSchema<RowData> lines;
+
     private final FilePartitions partitions;
     private final int[] inLine;
     private final int[] inKey;
@@ -39,7 +41,10 @@ final class RowDecoder implements Decoder {
     private final boolean hasKind;
     private final boolean hasTombstones;
 
-    RowDecoder(Table table, int[] projection, List<Metadata> metadata,
+    RowDecoder(
+            Table table,
+            int[] projection,
+            List<Metadata> metadata,
             DynamicTableSource.Context context) {
         this.projection = projection;
         this.metadata = metadata;
@@ -48,16 +53,20 @@ final class RowDecoder implements Decoder {
         physicalColumns = table.physical.size();
         range = new ScanRange(table);
         // Look-ups see the changes of a database, of which a scan has only a snapshot.
-        hasKind = table.hasKindColumn() || table.connector == Connector.JDBC && table.hasKey()
-                && context instanceof LookupTableSource.LookupContext;
+        hasKind = table.hasKindColumn()
+                || table.connector == Connector.JDBC
+                        && table.hasKey()
+                        && context instanceof LookupTableSource.LookupContext;
         hasTombstones = table.connector == Connector.UPSERT_KAFKA;
         keys = table.keyFormat == null
                 ? null
                 : table.keyFormat.decoding().createRuntimeDecoder(context, table.keyType());
         var format = table.format.decoding();
         if (table.format.hasChanges()) {
-            format.applyReadableMetadata(
-                    metadata.stream().map(Metadata::formatKey).filter(Objects::nonNull).toList());
+            format.applyReadableMetadata(metadata.stream()
+                    .map(Metadata::formatKey)
+                    .filter(Objects::nonNull)
+                    .toList());
         }
         values = format.createRuntimeDecoder(context, valueType(table, inValue));
         partitions = new FilePartitions(table);
@@ -70,12 +79,14 @@ final class RowDecoder implements Decoder {
     /** Columns outside of the projection are read as text, which any field can be. */
     private DataType valueType(Table table, int[] columns) {
         List<String> unread = IntStream.of(table.allExcept(projection))
-                .mapToObj(at -> table.physical.get(at).getName()).toList();
+                .mapToObj(at -> table.physical.get(at).getName())
+                .toList();
         return DataTypes.ROW(DataType.getFields(table.valueType(columns, hasKind)).stream()
-                .map(field -> unread.contains(field.getName())
-                        ? DataTypes.FIELD(field.getName(), DataTypes.STRING())
-                        : field)
-                .toList()).notNull();
+                        .map(field -> unread.contains(field.getName())
+                                ? DataTypes.FIELD(field.getName(), DataTypes.STRING())
+                                : field)
+                        .toList())
+                .notNull();
     }
 
     @Override
@@ -145,7 +156,8 @@ final class RowDecoder implements Decoder {
         }
         for (int at = 0; at < metadata.size(); at++) {
             Metadata.Reader reader = metadata.get(at).reader();
-            row.setField(projection.length + at,
+            row.setField(
+                    projection.length + at,
                     reader == null ? value.getField(next++) : reader.apply(record));
         }
         return row;
@@ -159,7 +171,9 @@ final class RowDecoder implements Decoder {
             return value.getRowKind();
         }
         String name = value.getString(0).toString();
-        return Stream.of(RowKind.values()).filter(kind -> kind.shortString().equals(name)).findAny()
+        return Stream.of(RowKind.values())
+                .filter(kind -> kind.shortString().equals(name))
+                .findAny()
                 .orElseThrow(() -> new IOException("`" + name + "` is none of +I, -U, +U, -D"));
     }
 }

@@ -34,6 +34,7 @@ import stormglass.connectors.Contexts;
 final class RowEncoder implements Serializable {
     /** Each of the three may be null. */
     private final SerializationSchema<RowData> keys;
+
     private final SerializationSchema<RowData> values;
     private final DynamicTableSink.DataStructureConverter printer;
     private final RowData.FieldGetter[] fields;
@@ -48,9 +49,11 @@ final class RowEncoder implements Serializable {
         physicalColumns = table.physical.size();
         List<LogicalType> types = Stream.concat(
                         table.physical.stream().map(DataTypes.Field::getDataType),
-                        metadata.stream().filter(key -> table.connector.isKafka())
+                        metadata.stream()
+                                .filter(key -> table.connector.isKafka())
                                 .map(table.metadata()::get))
-                .map(DataType::getLogicalType).toList();
+                .map(DataType::getLogicalType)
+                .toList();
         fields = new RowData.FieldGetter[types.size()];
         Arrays.setAll(fields, at -> RowData.createFieldGetter(types.get(at), at));
         inKey = table.inKey;
@@ -71,8 +74,9 @@ final class RowEncoder implements Serializable {
 
     private static ZoneId zoneOfTimestamp(Table table) {
         DataType type = table.metadata().get("timestamp");
-        return type != null && type.getLogicalType() instanceof TimestampType
-                && table.context.getConfiguration() instanceof TableConfig session
+        return type != null
+                        && type.getLogicalType() instanceof TimestampType
+                        && table.context.getConfiguration() instanceof TableConfig session
                 ? session.getLocalTimeZone()
                 : ZoneOffset.UTC;
     }
@@ -117,7 +121,8 @@ final class RowEncoder implements Serializable {
         if (!hasTombstones || RowDataUtil.isAccumulateMsg(row)) {
             RowKind kind = row.getRowKind();
             Object name = hasKind ? StringData.fromString(kind.shortString()) : null;
-            Object[] value = Stream.concat(Stream.ofNullable(name), pick(row, inValue)).toArray();
+            Object[] value =
+                    Stream.concat(Stream.ofNullable(name), pick(row, inValue)).toArray();
             record.put("value", values.serialize(GenericRowData.ofKind(kind, value)));
         }
         addMetadata(row, record);
@@ -132,8 +137,12 @@ final class RowEncoder implements Serializable {
         for (int at = physicalColumns; at < fields.length; at++) {
             Object value = fields[at].getFieldOrNull(row);
             if (value instanceof TimestampData time) {
-                record.put("timestamp",
-                        time.toLocalDateTime().atZone(zoneOfTimestamp).toInstant().toEpochMilli());
+                record.put(
+                        "timestamp",
+                        time.toLocalDateTime()
+                                .atZone(zoneOfTimestamp)
+                                .toInstant()
+                                .toEpochMilli());
             } else if (value instanceof MapData headers) {
                 addHeaders(headers.keyArray(), headers.valueArray(), record.putArray("headers"));
             }
@@ -145,8 +154,9 @@ final class RowEncoder implements Serializable {
             if (!names.isNullAt(at) && !values.isNullAt(at)) {
                 // A binary array has the same bytes for text.
                 byte[] bytes = values instanceof GenericArrayData objects
-                        && objects.toObjectArray()[at] instanceof StringData text
-                        ? text.toBytes() : values.getBinary(at);
+                                && objects.toObjectArray()[at] instanceof StringData text
+                        ? text.toBytes()
+                        : values.getBinary(at);
                 headers.addArray().add(names.getString(at).toString()).add(bytes);
             }
         }

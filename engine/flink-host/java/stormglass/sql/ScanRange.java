@@ -23,13 +23,21 @@ record ScanRange(Limit start, Limit end) implements Serializable {
     }
 
     ScanRange(Table table) {
-        this(limit(table, "scan.startup.", "earliest-offset"),
+        this(
+                limit(table, "scan.startup.", "earliest-offset"),
                 limit(table, "scan.bounded.", "unbounded"));
     }
 
     private static Limit limit(Table table, String prefix, String unlimited) {
-        String mode = !table.connector.isKafka() ? unlimited : table.choice(prefix + "mode",
-                unlimited, "latest-offset", "group-offsets", "timestamp", "specific-offsets");
+        String mode = !table.connector.isKafka()
+                ? unlimited
+                : table.choice(
+                        prefix + "mode",
+                        unlimited,
+                        "latest-offset",
+                        "group-offsets",
+                        "timestamp",
+                        "specific-offsets");
         Map<Integer, Long> offsets = new HashMap<>();
         if (mode.equals("timestamp")) {
             String millis = table.option(prefix + "timestamp-millis", "");
@@ -39,8 +47,10 @@ record ScanRange(Limit start, Limit end) implements Serializable {
         if (mode.equals("specific-offsets")) {
             for (String text : table.option(prefix + mode, "").split(";")) {
                 var pair = OFFSET.matcher(text.strip());
-                table.require(pair.matches(), "'" + prefix + mode + "' has '" + text
-                        + "'; write 'partition:0,offset:42;partition:1,offset:300'");
+                table.require(
+                        pair.matches(),
+                        "'" + prefix + mode + "' has '" + text
+                                + "'; write 'partition:0,offset:42;partition:1,offset:300'");
                 offsets.put(Integer.valueOf(pair.group(1)), Long.valueOf(pair.group(2)));
             }
         }

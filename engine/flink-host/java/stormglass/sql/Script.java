@@ -53,13 +53,19 @@ public final class Script {
     private final List<Transformation<?>> sinks = new ArrayList<>();
     /** The inserts since BEGIN STATEMENT SET, and that statement or null. */
     private final List<ModifyOperation> inserts = new ArrayList<>();
+
     private Statement openSet;
     /** The statement that a failure is reported for. */
     private Statement current;
+
     private boolean hasQuit;
 
     /** The protocol's ScriptSpec, with the job's code and options. */
-    public record Spec(String text, String sink, JobCode code, Configuration options,
+    public record Spec(
+            String text,
+            String sink,
+            JobCode code,
+            Configuration options,
             boolean hasRealConnectors) {}
 
     public static Script plan(Spec spec) throws Exception {
@@ -81,17 +87,24 @@ public final class Script {
         Configuration options = new Configuration(spec.options);
         options.removeConfig(ExecutionOptions.RUNTIME_MODE);
         streams = new StreamExecutionEnvironment(options, loader);
-        flink = (TableEnvironmentImpl) StreamTableEnvironment.create(streams, EnvironmentSettings
-                .newInstance().withConfiguration(options).withClassLoader(loader).build());
+        flink = (TableEnvironmentImpl) StreamTableEnvironment.create(
+                streams,
+                EnvironmentSettings.newInstance()
+                        .withConfiguration(options)
+                        .withClassLoader(loader)
+                        .build());
         // The environment keeps each option that a job was planned with, also after RESET.
         flink.getConfig().setRootConfiguration(new Configuration(options));
         tables = new Tables(names, spec.hasRealConnectors);
         flink.loadModule(tables.factoryIdentifier(), tables);
         definitions = new Definitions(flink, tables, spec, notes);
         // Ids of operators can contain the planner's, which must not depend on earlier jobs.
-        flink.getPlanner().getClass().getClassLoader()
+        flink.getPlanner()
+                .getClass()
+                .getClassLoader()
                 .loadClass("org.apache.flink.table.planner.plan.nodes.exec.ExecNodeContext")
-                .getMethod("resetIdCounter").invoke(null);
+                .getMethod("resetIdCounter")
+                .invoke(null);
         for (Statement statement : Statement.split(spec.text)) {
             if (hasQuit) {
                 notes.add("The statements after line " + current.line() + " are passed over.");
@@ -194,14 +207,19 @@ public final class Script {
             return;
         }
         var collect = new CollectModifyOperation(query);
-        var rows = (Transformation<RowData>) translate(List.of(collect)).get(0).getInputs().get(0);
-        var table = new ResolvedCatalogTable(CatalogTable.fromProperties(Map.of()),
+        var rows = (Transformation<RowData>)
+                translate(List.of(collect)).get(0).getInputs().get(0);
+        var table = new ResolvedCatalogTable(
+                CatalogTable.fromProperties(Map.of()),
                 DataTypeUtils.expandCompositeTypeToSchema(collect.getConsumedDataType()));
         boolean isTemporary = true;
         TableSink sink = tables.standIn(new FactoryUtil.DefaultDynamicTableContext(
                 name, table, Map.of(), flink.getConfig(), spec.code.mainLoader(), isTemporary));
-        sinks.add(new DataStream<>(streams, rows).sinkTo(sink.standIn(null))
-                .name(result.name).setParallelism(1).getTransformation());
+        sinks.add(new DataStream<>(streams, rows)
+                .sinkTo(sink.standIn(null))
+                .name(result.name)
+                .setParallelism(1)
+                .getTransformation());
     }
 
     private List<Transformation<?>> translate(List<ModifyOperation> job) {

@@ -11,9 +11,10 @@ import java.util.regex.Pattern;
  */
 record Statement(int number, int line, String text) {
     /** Quoted text and hints, then comments, and then the end of a statement. */
-    private static final Pattern TOKEN = Pattern.compile(
-            "(?s)'[^']*+'|`[^`]*+`|\"[^\"\n]*+\"|/\\*\\+.*?\\*/"
+    private static final Pattern TOKEN =
+            Pattern.compile("(?s)'[^']*+'|`[^`]*+`|\"[^\"\n]*+\"|/\\*\\+.*?\\*/"
                     + "|(?<comment>--[^\n]*+|/\\*.*?\\*/|\\A\uFEFF)|(?<end>;|\\z)");
+
     private static final Pattern SET_BEGIN = Pattern.compile(
             "(?i)\\s*+(EXECUTE|EXPLAIN|COMPILE|(?=STATEMENT))[^;]*?STATEMENT\\s+SET\\s+BEGIN\\b");
     private static final Pattern SET_END = Pattern.compile("(?i);\\s*+END\\s*+\\z");

@@ -34,6 +34,7 @@ final class Table {
             mode(List.of(RowKind.INSERT, RowKind.UPDATE_AFTER, RowKind.DELETE));
     /** The first field of a value, if neither the format nor a tombstone tells the kind. */
     private static final String KIND_COLUMN = "row_kind";
+
     private static final Set<String> PLAIN_OPTIONS =
             Set.of("topic", "format", "changelog-mode", "scan.watermark.idle-timeout");
 
@@ -48,6 +49,7 @@ final class Table {
     final Format keyFormat;
     /** Indexes in `physical`, as are `inKey` and `inValue`. */
     final int[] primaryKey;
+
     final int[] inKey;
     final int[] inValue;
     private final String connectorName;
@@ -62,18 +64,22 @@ final class Table {
         primaryKey = indexes(keyNames());
         connectorName = option("connector", Objects.requireNonNullElse(catalogType, ""));
         connector = family(catalogType);
-        format = Format.find("", context).or(() -> Format.find("value.", context))
+        format = Format.find("", context)
+                .or(() -> Format.find("value.", context))
                 .filter(declared -> connector.hasFormat())
                 .orElse(new Format(
                         connector == Connector.CDC ? "debezium-json" : "json", null, "", context));
         keyFormat = connector.isKafka() ? Format.find("key.", context).orElse(null) : null;
         checkRules();
-        inKey = keyFormat == null ? new int[0]
-                : connector == Connector.UPSERT_KAFKA ? primaryKey
-                : indexes(List.of(options.get("key.fields").split(";")));
+        inKey = keyFormat == null
+                ? new int[0]
+                : connector == Connector.UPSERT_KAFKA
+                        ? primaryKey
+                        : indexes(List.of(options.get("key.fields").split(";")));
         boolean omitsKey = connector.isKafka()
                 && choice("value.fields-include", "all", "except_key").equals("except_key");
-        require(omitsKey || keyPrefix().isEmpty(),
+        require(
+                omitsKey || keyPrefix().isEmpty(),
                 "'key.fields-prefix' needs 'value.fields-include' = 'EXCEPT_KEY'");
         inValue = allExcept(omitsKey ? inKey : new int[0]);
     }
@@ -82,9 +88,11 @@ final class Table {
         if (options.containsKey("connector")) {
             return Connector.named(connectorName);
         }
-        boolean isPlain = options.keySet().stream().allMatch(key ->
-                PLAIN_OPTIONS.contains(key) || Format.KNOWN.contains(key.split("\\.")[0]));
-        return catalogType != null ? Connector.TABLE_FORMAT
+        boolean isPlain = options.keySet().stream()
+                .allMatch(key ->
+                        PLAIN_OPTIONS.contains(key) || Format.KNOWN.contains(key.split("\\.")[0]));
+        return catalogType != null
+                ? Connector.TABLE_FORMAT
                 : isPlain ? Connector.NONE : Connector.UNKNOWN;
     }
 
@@ -92,11 +100,13 @@ final class Table {
         if (connector.isKafka() || connector == Connector.FILESYSTEM) {
             require(format.declared() != null, "it needs a format for its values");
         }
-        require(keyFormat == null || !keyFormat.hasChanges(),
+        require(
+                keyFormat == null || !keyFormat.hasChanges(),
                 "a key needs a format without changes");
         if (connector == Connector.KAFKA) {
             require(!hasKey() || format.hasChanges(), "a PRIMARY KEY needs a format with changes");
-            require(options.containsKey("key.fields") == (keyFormat != null),
+            require(
+                    options.containsKey("key.fields") == (keyFormat != null),
                     "'key.format' and 'key.fields' need each other");
         } else if (connector == Connector.UPSERT_KAFKA) {
             require(hasKey() && keyFormat != null, "it needs a PRIMARY KEY and a 'key.format'");
@@ -107,8 +117,9 @@ final class Table {
     /** Checks a rule of the real connector. */
     void require(boolean holds, String rule) {
         if (!holds) {
-            throw new ValidationException("table `" + context.getObjectIdentifier().getObjectName()
-                    + "` has the connector '" + connectorName + "': " + rule);
+            throw new ValidationException(
+                    "table `" + context.getObjectIdentifier().getObjectName()
+                            + "` has the connector '" + connectorName + "': " + rule);
         }
     }
 
@@ -119,8 +130,10 @@ final class Table {
     /** One of `values`, which are in lower case, or "" without the option. */
     String choice(String key, String... values) {
         String value = option(key, "").toLowerCase(Locale.ROOT);
-        require(!options.containsKey(key) || List.of(values).contains(value), "'" + key
-                + "' cannot be '" + value + "'; write one of " + String.join(", ", values));
+        require(
+                !options.containsKey(key) || List.of(values).contains(value),
+                "'" + key + "' cannot be '" + value + "'; write one of "
+                        + String.join(", ", values));
         return value;
     }
 
@@ -143,14 +156,15 @@ final class Table {
 
     int[] indexes(List<String> columns) {
         List<String> names = physical.stream().map(DataTypes.Field::getName).toList();
-        columns.forEach(column -> require(
-                names.contains(column.strip()), "`" + column + "` is no physical column"));
+        columns.forEach(column ->
+                require(names.contains(column.strip()), "`" + column + "` is no physical column"));
         return columns.stream().map(String::strip).mapToInt(names::indexOf).toArray();
     }
 
     int[] allExcept(int[] omitted) {
         return IntStream.range(0, physical.size())
-                .filter(at -> IntStream.of(omitted).noneMatch(other -> other == at)).toArray();
+                .filter(at -> IntStream.of(omitted).noneMatch(other -> other == at))
+                .toArray();
     }
 
     static ChangelogMode mode(Collection<RowKind> kinds) {
@@ -165,15 +179,17 @@ final class Table {
         return switch (connector) {
             case UPSERT_KAFKA -> mode(List.of(RowKind.UPDATE_AFTER, RowKind.DELETE));
             case TABLE_FORMAT, UNKNOWN ->
-                    hasKey() && !format.hasChanges() ? ChangelogMode.upsert() : ofFormat;
-            case NONE -> Map.of("upsert", ChangelogMode.upsert(), "all", ChangelogMode.all())
-                    .getOrDefault(option("changelog-mode", ""), ofFormat);
+                hasKey() && !format.hasChanges() ? ChangelogMode.upsert() : ofFormat;
+            case NONE ->
+                Map.of("upsert", ChangelogMode.upsert(), "all", ChangelogMode.all())
+                        .getOrDefault(option("changelog-mode", ""), ofFormat);
             default -> ofFormat;
         };
     }
 
     boolean hasKindColumn() {
-        return !scanMode().containsOnly(RowKind.INSERT) && !format.hasChanges()
+        return !scanMode().containsOnly(RowKind.INSERT)
+                && !format.hasChanges()
                 && keyFormat == null;
     }
 
@@ -182,11 +198,18 @@ final class Table {
     }
 
     DataType keyType() {
-        return DataTypes.ROW(IntStream.of(inKey).mapToObj(physical::get).map(field -> {
-            String column = field.getName();
-            require(column.startsWith(keyPrefix()), "`" + column + "` lacks 'key.fields-prefix'");
-            return DataTypes.FIELD(column.substring(keyPrefix().length()), field.getDataType());
-        }).toList()).notNull();
+        return DataTypes.ROW(IntStream.of(inKey)
+                        .mapToObj(physical::get)
+                        .map(field -> {
+                            String column = field.getName();
+                            require(
+                                    column.startsWith(keyPrefix()),
+                                    "`" + column + "` lacks 'key.fields-prefix'");
+                            return DataTypes.FIELD(
+                                    column.substring(keyPrefix().length()), field.getDataType());
+                        })
+                        .toList())
+                .notNull();
     }
 
     DataType valueType(int[] columns, boolean hasKind) {
@@ -201,7 +224,8 @@ final class Table {
     /** The declared types of the metadata, by key. */
     Map<String, DataType> metadata() {
         Map<String, DataType> types = new LinkedHashMap<>();
-        schema.getColumns().stream().filter(column -> metadataKey(column) != null)
+        schema.getColumns().stream()
+                .filter(column -> metadataKey(column) != null)
                 .forEach(column -> types.put(metadataKey(column), column.getDataType()));
         types.replaceAll((key, type) -> DataTypeUtils.removeTimeAttribute(type));
         return types;
@@ -221,16 +245,24 @@ final class Table {
         shown.keySet().removeIf(GlobalConfiguration::isSensitive);
         for (Column column : schema.getColumns()) {
             DataType type = DataTypeUtils.removeTimeAttribute(column.getDataType());
-            table.withArray("columns").addObject().put("name", column.getName())
-                    .put("data_type", type.toString()).put("metadata", metadataKey(column))
+            table.withArray("columns")
+                    .addObject()
+                    .put("name", column.getName())
+                    .put("data_type", type.toString())
+                    .put("metadata", metadataKey(column))
                     .put("is_written", column.isPersisted())
-                    .put("expression", column instanceof Column.ComputedColumn computed
-                            ? computed.getExpression().asSummaryString() : null);
+                    .put(
+                            "expression",
+                            column instanceof Column.ComputedColumn computed
+                                    ? computed.getExpression().asSummaryString()
+                                    : null);
         }
         schema.getWatermarkSpecs().forEach(watermark -> table.putArray("watermark")
                 .add(names.indexOf(watermark.getRowtimeAttribute()))
                 .add(watermark.getWatermarkExpression().asSummaryString()));
-        return table.put("name", name).put("connector", connectorName).put("format", format.name())
+        return table.put("name", name)
+                .put("connector", connectorName)
+                .put("format", format.name())
                 .put("declared_name", context.getObjectIdentifier().getObjectName())
                 .putPOJO("key", keyNames().stream().map(names::indexOf).toList())
                 .putPOJO("options", shown);

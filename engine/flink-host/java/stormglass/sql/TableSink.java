@@ -20,8 +20,12 @@ import stormglass.connectors.JobSink;
 import stormglass.connectors.StandIn;
 
 /** Stands for any connector that is written. */
-final class TableSink implements DynamicTableSink, SupportsWritingMetadata, SupportsPartitioning,
-        SupportsOverwrite, SupportsBucketing {
+final class TableSink
+        implements DynamicTableSink,
+                SupportsWritingMetadata,
+                SupportsPartitioning,
+                SupportsOverwrite,
+                SupportsBucketing {
     private static final String DEFAULT_TRANSACTION_TIMEOUT_MS = "3600000";
 
     private final Table table;
@@ -33,8 +37,9 @@ final class TableSink implements DynamicTableSink, SupportsWritingMetadata, Supp
         this.resolvesConflicts = resolvesConflicts;
         table.require(
                 !table.connector.isAny(Connector.GENERATOR, Connector.CDC), "it cannot be written");
-        table.require(!table.context.getCatalogTable().isPartitioned()
-                || !table.connector.isKafka() && table.connector != Connector.JDBC,
+        table.require(
+                !table.context.getCatalogTable().isPartitioned()
+                        || !table.connector.isKafka() && table.connector != Connector.JDBC,
                 "it cannot be written with PARTITIONED BY");
     }
 
@@ -43,7 +48,8 @@ final class TableSink implements DynamicTableSink, SupportsWritingMetadata, Supp
         return switch (table.connector) {
             case KAFKA, FILESYSTEM -> table.format.encoding().getChangelogMode();
             case UPSERT_KAFKA, JDBC -> {
-                table.require(table.hasKey() || requested.containsOnly(RowKind.INSERT),
+                table.require(
+                        table.hasKey() || requested.containsOnly(RowKind.INSERT),
                         "it needs a PRIMARY KEY for a query with updates or deletes");
                 yield Table.UPSERTS;
             }
@@ -55,18 +61,24 @@ final class TableSink implements DynamicTableSink, SupportsWritingMetadata, Supp
 
     /** For inserts, some connectors need ON CONFLICT and others refuse it. Both pass here. */
     private ChangelogMode upserts(ChangelogMode requested) {
-        return resolvesConflicts ? Table.UPSERTS : Table.mode(
-                requested.getContainedKinds().stream().filter(Table.UPSERTS::contains).toList());
+        return resolvesConflicts
+                ? Table.UPSERTS
+                : Table.mode(requested.getContainedKinds().stream()
+                        .filter(Table.UPSERTS::contains)
+                        .toList());
     }
 
     private boolean takesUpserts() {
-        return table.hasKey() && !table.format.hasChanges() && !table.connector.isAny(
-                Connector.FILESYSTEM, Connector.PRINT, Connector.BLACKHOLE);
+        return table.hasKey()
+                && !table.format.hasChanges()
+                && !table.connector.isAny(
+                        Connector.FILESYSTEM, Connector.PRINT, Connector.BLACKHOLE);
     }
 
     @Override
     public SinkRuntimeProvider getSinkRuntimeProvider(Context context) {
-        return SinkV2Provider.of(standIn(new RowEncoder(table, metadata, context)),
+        return SinkV2Provider.of(
+                standIn(new RowEncoder(table, metadata, context)),
                 table.number("sink.parallelism").orElse(null));
     }
 
@@ -74,7 +86,10 @@ final class TableSink implements DynamicTableSink, SupportsWritingMetadata, Supp
     StandIn.Writing standIn(RowEncoder encoder) {
         var writer = new TableWriter(table, metadata, takesUpserts(), encoder);
         JobSink.Kind kind = table.connector.isKafka() ? guarantee() : JobSink.Kind.CAPTURED;
-        return new StandIn.Writing(table.name, writer, kind,
+        return new StandIn.Writing(
+                table.name,
+                writer,
+                kind,
                 kind == JobSink.Kind.KAFKA_EXACTLY_ONCE ? transactions() : null);
     }
 
@@ -91,7 +106,8 @@ final class TableSink implements DynamicTableSink, SupportsWritingMetadata, Supp
         String prefix = table.options.get("sink.transactional-id-prefix");
         table.require(prefix != null, "exactly-once needs a 'sink.transactional-id-prefix'");
         Properties producer = new Properties();
-        producer.put("transaction.timeout.ms",
+        producer.put(
+                "transaction.timeout.ms",
                 table.option("properties.transaction.timeout.ms", DEFAULT_TRANSACTION_TIMEOUT_MS));
         producer.put("bootstrap.servers", table.option("properties.bootstrap.servers", ""));
         return JobSink.Transactions.of(producer, prefix);

@@ -27,13 +27,18 @@ import stormglass.connectors.StandIn;
 import stormglass.sandbox.Failure;
 
 /** Stands for any connector that is read. Each has a watermark per partition, as Kafka's has. */
-class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsWatermarkPushDown,
-        SupportsSourceWatermark, Cloneable {
+class TableSource
+        implements ScanTableSource,
+                SupportsReadingMetadata,
+                SupportsWatermarkPushDown,
+                SupportsSourceWatermark,
+                Cloneable {
     final Table table;
     private final Map<String, Metadata> readable;
     private List<Metadata> metadata = List.of();
     /** The physical columns that the rows have, before their metadata. */
     int[] projection;
+
     DataType produced;
     private WatermarkStrategy<RowData> watermarks = WatermarkStrategy.noWatermarks();
 
@@ -50,8 +55,12 @@ class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsW
         try {
             return new RowDecoder(table, projection, metadata, context);
         } catch (UnsupportedOperationException unfit) {
-            throw !table.format.isStandIn() ? unfit : new Failure(Failure.Kind.UNSUPPORTED,
-                    "table `" + table.name + "` is read as JSON here: " + unfit.getMessage());
+            throw !table.format.isStandIn()
+                    ? unfit
+                    : new Failure(
+                            Failure.Kind.UNSUPPORTED,
+                            "table `" + table.name + "` is read as JSON here: "
+                                    + unfit.getMessage());
         }
     }
 
@@ -114,9 +123,11 @@ class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsW
         String time = table.schema.getWatermarkSpecs().get(0).getRowtimeAttribute();
         int at = DataType.getFieldNames(produced).indexOf(time);
         // Flink's generator stays a millisecond behind.
-        watermarks = WatermarkStrategy.<RowData>forMonotonousTimestamps().withTimestampAssigner(
-                (row, timestamp) -> 1 + (at < 0 ? timestamp
-                        : row.isNullAt(at) ? 0 : row.getTimestamp(at, 3).getMillisecond()));
+        watermarks = WatermarkStrategy.<RowData>forMonotonousTimestamps()
+                .withTimestampAssigner((row, timestamp) -> 1
+                        + (at < 0
+                                ? timestamp
+                                : row.isNullAt(at) ? 0 : row.getTimestamp(at, 3).getMillisecond()));
     }
 
     @Override
@@ -158,7 +169,8 @@ class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsW
         @Override
         public LookupRuntimeProvider getLookupRuntimeProvider(LookupContext context) {
             onLookup.run();
-            int[] columns = Stream.of(context.getKeys()).mapToInt(path -> path[0]).toArray();
+            int[] columns =
+                    Stream.of(context.getKeys()).mapToInt(path -> path[0]).toArray();
             return LookupFunctionProvider.of(new Lookup(table, decoder(context), columns));
         }
     }

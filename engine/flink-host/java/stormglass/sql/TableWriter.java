@@ -24,6 +24,7 @@ import stormglass.connectors.StandIn;
 final class TableWriter extends StandIn.Writer {
     /** The defaults of JDBC. */
     private static final int DEFAULT_BUFFER_ROWS = 100;
+
     private static final Duration DEFAULT_BUFFER_TIME = Duration.ofSeconds(1);
 
     /** A written column, and its place in the input. */
@@ -34,6 +35,7 @@ final class TableWriter extends StandIn.Writer {
     private final int bufferRows;
     /** 0 without a buffer. */
     private final long bufferMillis;
+
     private final Map<String, JobSink.Row> buffer = new LinkedHashMap<>();
 
     TableWriter(Table table, List<String> metadata, boolean takesUpserts, RowEncoder encoder) {
@@ -44,14 +46,17 @@ final class TableWriter extends StandIn.Writer {
                 int at = column.isPhysical()
                         ? physical++
                         : table.physical.size() + metadata.indexOf(Table.metadataKey(column));
-                fields.add(new Field(at, column.getDataType().getLogicalType(),
+                fields.add(new Field(
+                        at,
+                        column.getDataType().getLogicalType(),
                         takesUpserts && IntStream.of(table.primaryKey).anyMatch(key -> key == at)));
             }
         }
         Optional<Integer> rows = table.number("sink.buffer-flush.max-rows");
         Optional<Duration> time = table.duration("sink.buffer-flush.interval");
-        table.require(table.connector != Connector.UPSERT_KAFKA
-                || rows.orElse(0) > 0 != time.orElse(Duration.ZERO).isZero(),
+        table.require(
+                table.connector != Connector.UPSERT_KAFKA
+                        || rows.orElse(0) > 0 != time.orElse(Duration.ZERO).isZero(),
                 "both options 'sink.buffer-flush.*' must be above 0, or neither");
         boolean buffers = takesUpserts && (rows.isPresent() || time.isPresent());
         bufferRows = rows.orElse(DEFAULT_BUFFER_ROWS);
@@ -84,8 +89,12 @@ final class TableWriter extends StandIn.Writer {
         ObjectNode details = values.objectNode();
         details.putArray("change").add(row.getRowKind().shortString()).addAll(values);
         details.set("record", encoder == null ? null : encoder.encode(row));
-        var written = new JobSink.Row(sink, key.isEmpty() ? null : Published.show(key),
-                Published.show(values), RowDataUtil.isRetractMsg(row), details);
+        var written = new JobSink.Row(
+                sink,
+                key.isEmpty() ? null : Published.show(key),
+                Published.show(values),
+                RowDataUtil.isRetractMsg(row),
+                details);
         buffer.put(written.key(), written);
         if (bufferMillis == 0 || buffer.size() == bufferRows) {
             flush();

@@ -38,6 +38,7 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
         Table table;
         /** Whether any insert or query of the script names it, also outside of the job. */
         boolean isUsed;
+
         boolean isLookedUp;
         /** Whether the latest insert into it has ON CONFLICT. */
         boolean resolvesConflicts;
@@ -47,6 +48,7 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
     final Map<String, String> catalogTypes = new HashMap<>();
     /** The tables that the current statement reads, and those of them that it looks up. */
     final List<Entry> read = new ArrayList<>();
+
     final List<Entry> lookedUp = new ArrayList<>();
     private final List<Entry> entries = new ArrayList<>();
     private final List<String> givenNames;
@@ -109,13 +111,17 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
             boolean isStreamed = connectors.sources.values().stream()
                     .anyMatch(source -> source.topics().contains(entry.name));
             List<JobSink> sinks = connectors.sinks.stream()
-                    .filter(sink -> entry.name.equals(sink.table())).toList();
+                    .filter(sink -> entry.name.equals(sink.table()))
+                    .toList();
             for (JobSink sink : sinks) {
                 ((ObjectNode) graph.get("sinks").get(sink.index())).put("table", tables.size());
             }
             if (isStreamed || entry.isLookedUp || !sinks.isEmpty()) {
-                entry.table.describe(tables.addObject()).put("is_streamed", isStreamed)
-                        .put("is_looked_up", entry.isLookedUp).put("is_written", !sinks.isEmpty());
+                entry.table
+                        .describe(tables.addObject())
+                        .put("is_streamed", isStreamed)
+                        .put("is_looked_up", entry.isLookedUp)
+                        .put("is_written", !sinks.isEmpty());
             }
         }
     }
@@ -123,7 +129,9 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
     private Entry connect(Context context) {
         ObjectIdentifier identifier = context.getObjectIdentifier();
         Entry entry = find(identifier, context.getCatalogTable().getOptions());
-        entry.table = new Table(entry.name, context,
+        entry.table = new Table(
+                entry.name,
+                context,
                 context.isTemporary() ? null : catalogTypes.get(identifier.getCatalogName()));
         return entry;
     }

@@ -41,7 +41,8 @@ import stormglass.sandbox.Texts;
 /** An H2 in memory for all addresses of a dialect. A session finds it as the Load left it. */
 public final class Database {
     /** Finds the table or view whose rows a statement bears on. */
-    private static final Pattern SUBJECT = Pattern.compile("""
+    private static final Pattern SUBJECT = Pattern.compile(
+            """
             (?isx) \\s* (?! .* (OWNER\\sTO | REPLICA\\sIDENTITY) )
             (COPY | UPDATE | DELETE\\s+FROM | (CREATE|ALTER|INSERT|LOAD|MERGE|REPLACE)
                 .*? \\b (TABLE|VIEW|INTO(\\s+TABLE\\b)?|(UNIQUE|TRIGGER) .*? \\sON))
@@ -49,16 +50,18 @@ public final class Database {
     /** These statements can change each table that they name. */
     private static final Pattern OF_MANY_TABLES = Pattern.compile(
             "(?i)\\s*(DO|CALL|WITH|TRUNCATE|RENAME|CREATE(\\s+OR\\s+REPLACE)?\\s+RULE)\\b");
+
     private static final Map<JobCode, Contents> CONTENTS = new WeakHashMap<>();
     /** `main` has its own, because it can run again within a session. */
     private static final Map<Dialect, Database> OF_MAIN = new EnumMap<>(Dialect.class);
+
     private static final Map<Dialect, Database> OF_TASKS = new EnumMap<>(Dialect.class);
     /** The halves of a session's UUIDs. None may repeat, although calls can have the same seed. */
     private static final Set<Long> DRAWN = new HashSet<>();
 
     /** The statements that make the database of `main` and of tasks, and the traces of the Load. */
-    private record Contents(List<String> given, Map<Dialect, Setup> loaded,
-            List<String> notes, Set<Use> uses) {}
+    private record Contents(
+            List<String> given, Map<Dialect, Setup> loaded, List<String> notes, Set<Use> uses) {}
 
     private record Setup(List<String> statements, Map<String, String> flaws) {}
 
@@ -71,6 +74,7 @@ public final class Database {
     final Map<Link.Id, Transaction> prepared = new LinkedHashMap<>();
     /** By the name of a table, the first failure of its setup. */
     private final Map<String, String> flaws = new LinkedHashMap<>();
+
     private final String url;
     private final Statement own;
 
@@ -83,9 +87,13 @@ public final class Database {
 
     public static void install(Patches patches) {
         String factory = "org.apache.flink.connector.jdbc.core.table.JdbcDynamicTableFactory";
-        patches.before(factory, "createDynamicTableSource",
+        patches.before(
+                factory,
+                "createDynamicTableSource",
                 FunctionUtils.uncheckedConsumer(call -> declare(call[1], Values.RECORDS)));
-        patches.before(factory, "createDynamicTableSink",
+        patches.before(
+                factory,
+                "createDynamicTableSink",
                 FunctionUtils.uncheckedConsumer(call -> declare(call[1], 0)));
         patches.instead("org.h2.util.MathUtils", "getSecureRandom", call -> new SecureRandom());
         patches.instead("org.h2.util.MathUtils", "secureRandomLong", call -> drawOnce());
@@ -104,8 +112,13 @@ public final class Database {
         reset();
         List<String> given = Dump.statements(file == null ? "" : Files.readString(Path.of(file)));
         if (job.embedDatabase(file != null)) {
-            CONTENTS.put(job, new Contents(
-                    given, new EnumMap<>(Dialect.class), new ArrayList<>(), new HashSet<>()));
+            CONTENTS.put(
+                    job,
+                    new Contents(
+                            given,
+                            new EnumMap<>(Dialect.class),
+                            new ArrayList<>(),
+                            new HashSet<>()));
         }
     }
 
@@ -155,10 +168,11 @@ public final class Database {
     private void resumeSerials() throws SQLException {
         for (var column : query("SELECT table_schema, table_name, column_name, identity_base"
                 + " FROM information_schema.columns WHERE is_identity = 'YES'")) {
-            execute("""
+            execute(
+                    """
                     ALTER TABLE "%1$s"."%2$s" ALTER COLUMN "%3$s" RESTART WITH (SELECT
                     COALESCE(MAX("%3$s") + 1, %4$s) FROM "%1$s"."%2$s" WHERE "%3$s" >= %4$s)"""
-                    .formatted(column.values().toArray()));
+                            .formatted(column.values().toArray()));
         }
     }
 
@@ -170,8 +184,10 @@ public final class Database {
         try {
             own.execute(Dialect.translate(sql));
         } catch (SQLException error) {
-            String reason = flaw(sql).orElse(Objects.toString(Dialect.gap(error, sql),
-                    "refuses a statement: " + Texts.brief(error.getMessage())));
+            String reason = flaw(sql)
+                    .orElse(Objects.toString(
+                            Dialect.gap(error, sql),
+                            "refuses a statement: " + Texts.brief(error.getMessage())));
             subjects(sql).forEach(table -> flaws.putIfAbsent(table, reason));
         }
     }
@@ -183,14 +199,18 @@ public final class Database {
         } else if (!OF_MANY_TABLES.matcher(sql).lookingAt()) {
             return List.of();
         }
-        return tables().stream().map(table -> table.replaceAll(".*\\.|\"", ""))
-                .filter(name -> mentions(sql, name)).toList();
+        return tables().stream()
+                .map(table -> table.replaceAll(".*\\.|\"", ""))
+                .filter(name -> mentions(sql, name))
+                .toList();
     }
 
     /** A dump has much that H2 lacks. Returns the first such failure that bears on a statement. */
     Optional<String> flaw(String sql) {
         return flaws.keySet().stream()
-                .filter(table -> mentions(sql, table)).findFirst().map(flaws::get);
+                .filter(table -> mentions(sql, table))
+                .findFirst()
+                .map(flaws::get);
     }
 
     private static boolean mentions(String sql, String name) {
@@ -202,7 +222,9 @@ public final class Database {
         ResolvedCatalogTable table = ((DynamicTableFactory.Context) context).getCatalogTable();
         String name = table.getOptions().get("table-name");
         String url = table.getOptions().get("url");
-        if (!CONTENTS.containsKey(Sandbox.job()) || name == null || url == null
+        if (!CONTENTS.containsKey(Sandbox.job())
+                || name == null
+                || url == null
                 || at(url).tables().stream().anyMatch(known -> names(name, known))) {
             return;
         }
@@ -210,8 +232,12 @@ public final class Database {
         var fields = ((RowType) schema.toPhysicalRowDataType().getLogicalType()).getFields();
         StringJoiner columns = new StringJoiner(", ");
         fields.forEach(field -> columns.add('"' + field.getName() + "\" "
-                + field.getType().copy(true).asSummaryString().replace("STRING", "VARCHAR")
-                        .replace("BYTES", "VARBINARY").replaceAll("_LTZ| \\*\\w+\\*", "")
+                + field.getType()
+                        .copy(true)
+                        .asSummaryString()
+                        .replace("STRING", "VARCHAR")
+                        .replace("BYTES", "VARBINARY")
+                        .replaceAll("_LTZ| \\*\\w+\\*", "")
                         .replaceAll("ARRAY<(.*)>", "$1 ARRAY")));
         List<String> key = schema.getPrimaryKey().map(it -> it.getColumns()).orElse(List.of());
         if (!key.isEmpty()) {
@@ -224,8 +250,10 @@ public final class Database {
         for (int row = 0; row < rows; row++) {
             at(url).execute("INSERT INTO " + name + " VALUES " + Values.sqlRow(fields, key, row));
         }
-        CONTENTS.get(Sandbox.job()).notes.add("The embedded database has the table `" + name
-                + "` as declared" + (rows > 0 ? ", with made-up rows; see --database." : "."));
+        CONTENTS.get(Sandbox.job())
+                .notes
+                .add("The embedded database has the table `" + name + "` as declared"
+                        + (rows > 0 ? ", with made-up rows; see --database." : "."));
     }
 
     /** Whether a name in SQL, with or without its schema, is that of a table. */
@@ -237,8 +265,10 @@ public final class Database {
 
     private List<String> tables() throws SQLException {
         return query("SELECT table_schema, table_name FROM information_schema.tables"
-                + " WHERE table_schema <> 'information_schema' ORDER BY 1, 2").stream()
-                .map(row -> "\"%s\".\"%s\"".formatted(row.values().toArray())).toList();
+                        + " WHERE table_schema <> 'information_schema' ORDER BY 1, 2")
+                .stream()
+                .map(row -> "\"%s\".\"%s\"".formatted(row.values().toArray()))
+                .toList();
     }
 
     /** The committed rows of each table that tasks have written, once for each of its sinks. */
@@ -247,8 +277,11 @@ public final class Database {
         List<WrittenFile> all = new ArrayList<>();
         for (Database database : OF_TASKS.values()) {
             for (String table : database.tables()) {
-                List<Use> writes = database.uses.stream().filter(use -> target.matcher(use.sql)
-                        .results().anyMatch(found -> names(found.group(1), table))).toList();
+                List<Use> writes = database.uses.stream()
+                        .filter(use -> target.matcher(use.sql)
+                                .results()
+                                .anyMatch(found -> names(found.group(1), table)))
+                        .toList();
                 for (Integer sink : writes.stream().map(Use::sink).distinct().toList()) {
                     String name = table.replaceAll("^\"public\"\\.|\"", "");
                     refuseNamesake(name);
@@ -261,10 +294,14 @@ public final class Database {
 
     /** A copy into a table of the same name would find all its rows there. */
     private static void refuseNamesake(String table) {
-        Stream<Use> all = Stream.concat(CONTENTS.get(Sandbox.job()).uses.stream(),
+        Stream<Use> all = Stream.concat(
+                CONTENTS.get(Sandbox.job()).uses.stream(),
                 OF_TASKS.values().stream().flatMap(database -> database.uses.stream()));
         if (all.filter(use -> use.address != null && mentions(use.sql, table))
-                .map(Use::address).distinct().count() > 1) {
+                        .map(Use::address)
+                        .distinct()
+                        .count()
+                > 1) {
             throw Dialect.refuse("has one table `" + table + "` for several addresses");
         }
     }
@@ -292,7 +329,8 @@ public final class Database {
                 for (int at = 1; at <= found.getMetaData().getColumnCount(); at++) {
                     Object value = found.getObject(at);
                     boolean isPlain = value instanceof Number || value instanceof byte[];
-                    row.put(found.getMetaData().getColumnLabel(at),
+                    row.put(
+                            found.getMetaData().getColumnLabel(at),
                             isPlain ? value : found.getString(at));
                 }
                 rows.add(row);

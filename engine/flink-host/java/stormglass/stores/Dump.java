@@ -28,12 +28,16 @@ final class Dump {
         }
         ScriptReader reader = new ScriptReader(new StringReader(sql.replaceAll("(?m)^\\\\.*", "")));
         reader.setSkipRemarks(true);
-        return Stream.generate(reader::readStatement).takeWhile(Objects::nonNull).toList();
+        return Stream.generate(reader::readStatement)
+                .takeWhile(Objects::nonNull)
+                .toList();
     }
 
     private static String inserts(MatchResult copy) {
-        String rows = copy.group(2).lines()
-                .map(row -> Stream.of(row.split("\t", -1)).map(Dump::literal)
+        String rows = copy.group(2)
+                .lines()
+                .map(row -> Stream.of(row.split("\t", -1))
+                        .map(Dump::literal)
                         .collect(Collectors.joining(",", "(", ")")))
                 .collect(Collectors.joining(","));
         String insert = "INSERT INTO " + copy.group(1) + " VALUES " + rows + ";";
@@ -47,7 +51,8 @@ final class Dump {
             return "X'" + field.substring(3) + "'";
         }
         // Java has the escapes of COPY, except that of the vertical tab.
-        return StringUtils.quoteStringSQL(ESCAPE.matcher(field).replaceAll(escape ->
-                Matcher.quoteReplacement(escape.group().replace("v", "13").translateEscapes())));
+        return StringUtils.quoteStringSQL(ESCAPE.matcher(field)
+                .replaceAll(escape -> Matcher.quoteReplacement(
+                        escape.group().replace("v", "13").translateEscapes())));
     }
 }

@@ -11,13 +11,17 @@ public final class Lakes {
 
     @SuppressWarnings("unchecked")
     public static void install(Patches patches) {
-        patches.before("org.apache.iceberg.CatalogUtil", "loadCatalog",
+        patches.before(
+                "org.apache.iceberg.CatalogUtil",
+                "loadCatalog",
                 call -> call[1] = "org.apache.iceberg.hadoop.HadoopCatalog");
         patches.before("org.apache.iceberg.hadoop.HadoopCatalog", "initialize", call -> {
             String warehouse = ((Map<String, String>) call[2]).getOrDefault("warehouse", "");
             call[2] = Map.of("warehouse", local(warehouse));
         });
-        patches.before("org.apache.iceberg.hadoop.HadoopTables", "(load|exists|buildTable)\\(",
+        patches.before(
+                "org.apache.iceberg.hadoop.HadoopTables",
+                "(load|exists|buildTable)\\(",
                 call -> call[1] = local((String) call[1]));
         patches.before("org.apache.paimon.catalog.CatalogFactory", "createUnwrapped", call -> {
             Object options = Reflection.send(call[1], "options");

@@ -21,7 +21,9 @@ final class Link {
     /** An Xid that is equal in all workers. */
     record Id(int getFormatId, ByteBuffer global, ByteBuffer branch) implements Xid {
         Id(Xid xid) {
-            this(xid.getFormatId(), ByteBuffer.wrap(xid.getGlobalTransactionId().clone()),
+            this(
+                    xid.getFormatId(),
+                    ByteBuffer.wrap(xid.getGlobalTransactionId().clone()),
                     ByteBuffer.wrap(xid.getBranchQualifier().clone()));
         }
 
@@ -46,6 +48,7 @@ final class Link {
     private Id active;
     /** After an error, PostgreSQL takes nothing more in a transaction. */
     private final boolean abortsAtError;
+
     private boolean isAborted;
 
     /** Takes a URL, or the name of a driver's class. */
@@ -84,10 +87,12 @@ final class Link {
                 }
             }
             try {
-                Object result = method.getName().equals("equals") ? proxy == arguments[0]
+                Object result = method.getName().equals("equals")
+                        ? proxy == arguments[0]
                         : Reflection.invoke(method, target, arguments);
                 return Statement.class.isAssignableFrom(method.getReturnType())
-                        ? observed(method.getReturnType(), result, sql) : result;
+                        ? observed(method.getReturnType(), result, sql)
+                        : result;
             } catch (SQLException error) {
                 isAborted |= executes && abortsAtError && !session.getAutoCommit();
                 String gap = isOfOldAttempt() ? null : Dialect.gap(error, sql);
@@ -105,7 +110,8 @@ final class Link {
         user = Sandbox.operator();
         database.uses.add(new Database.Use(sql, user == null ? null : user.sink, address));
         for (Link other : database.links) {
-            if (!isOfOldAttempt() && other.isOfOldAttempt()
+            if (!isOfOldAttempt()
+                    && other.isOfOldAttempt()
                     && other.session.hasPendingTransaction()) {
                 other.real.close();
             }
@@ -146,7 +152,7 @@ final class Link {
                 boolean begins = ((int) arguments[0] & XAResource.TMSTARTRSCAN) != 0;
                 return begins ? database.prepared.keySet().toArray(new Xid[0]) : new Xid[0];
             }
-            default -> { }
+            default -> {}
         }
         return method.matches("prepare|getTransactionTimeout") ? XAResource.XA_OK : null;
     }

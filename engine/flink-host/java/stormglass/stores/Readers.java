@@ -49,8 +49,11 @@ final class Readers {
     }
 
     private static List<String> parquet(Path file) throws Exception {
-        Object builder = send(type("parquet.hadoop.ParquetReader"), "builder",
-                create("parquet.hadoop.example.GroupReadSupport"), hadoopPath(file));
+        Object builder = send(
+                type("parquet.hadoop.ParquetReader"),
+                "builder",
+                create("parquet.hadoop.example.GroupReadSupport"),
+                hadoopPath(file));
         List<String> rows = new ArrayList<>();
         try (Closeable reader = send(builder, "build")) {
             for (Object row; (row = send(reader, "read")) != null; ) {
@@ -103,8 +106,11 @@ final class Readers {
     }
 
     static List<String> paimon(Path folder) throws Exception {
-        Object table = send(type("paimon.table.FileStoreTableFactory"), "create",
-                create("paimon.fs.local.LocalFileIO"), create("paimon.fs.Path", "" + folder));
+        Object table = send(
+                type("paimon.table.FileStoreTableFactory"),
+                "create",
+                create("paimon.fs.local.LocalFileIO"),
+                create("paimon.fs.Path", "" + folder));
         Object schema = send(table, "rowType");
         RowType columns = send(type("paimon.flink.LogicalTypeConversion"), "toLogicalType", schema);
         Object builder = send(table, "newReadBuilder");

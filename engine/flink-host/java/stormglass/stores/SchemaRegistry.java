@@ -31,10 +31,14 @@ public final class SchemaRegistry {
     private SchemaRegistry() {}
 
     public static void install(Patches patches) {
-        patches.before("org.apache.flink.formats.avro.RegistryAvroDeserializationSchema",
-                "deserialize\\(", call -> DESERIALIZERS.put(Sandbox.operator(), call[0]));
+        patches.before(
+                "org.apache.flink.formats.avro.RegistryAvroDeserializationSchema",
+                "deserialize\\(",
+                call -> DESERIALIZERS.put(Sandbox.operator(), call[0]));
         for (String client : List.of(CLIENT, SHADED + CLIENT)) {
-            patches.instead(client, "sendHttpRequest",
+            patches.instead(
+                    client,
+                    "sendHttpRequest",
                     FunctionUtils.uncheckedFunction(SchemaRegistry::answer));
         }
     }
@@ -51,7 +55,8 @@ public final class SchemaRegistry {
             Path file = Path.of("schemas", Path.of(url.getPath()).getFileName() + ".avsc");
             Object own = Reflection.readOrNull(DESERIALIZERS.get(Sandbox.operator()), "reader");
             if (own == null && !Files.exists(file)) {
-                throw Sandbox.fail(Failure.Kind.UNSUPPORTED,
+                throw Sandbox.fail(
+                        Failure.Kind.UNSUPPORTED,
                         "the job asks the registry for a schema: put it into " + file);
             }
             answer.put("schema", Files.exists(file) ? Files.readString(file) : own.toString());

@@ -14,8 +14,13 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.annotation.JsonPro
 import stormglass.sandbox.RunFolder;
 
 /** The protocol's WrittenFile. Sink, lines and failure may be null. */
-public record WrittenFile(String path, Integer sink, List<String> lines, String failure,
-        @JsonProperty("is_committed") boolean committed, @JsonProperty("is_table") boolean table) {
+public record WrittenFile(
+        String path,
+        Integer sink,
+        List<String> lines,
+        String failure,
+        @JsonProperty("is_committed") boolean committed,
+        @JsonProperty("is_table") boolean table) {
 
     static WrittenFile table(String name, Integer sink, List<String> rows) {
         return new WrittenFile(name, sink, rows, null, true, true);
@@ -36,12 +41,14 @@ public record WrittenFile(String path, Integer sink, List<String> lines, String 
             Integer sink = written.writer().sink;
             if (table != null && seen.add(Arrays.asList(table, sink))) {
                 Path folder = table.toAbsolutePath();
-                Callable<List<String>> reader = () -> !isWhole ? null
+                Callable<List<String>> reader = () -> !isWhole
+                        ? null
                         : iceberg != null ? Readers.iceberg(folder) : Readers.paimon(folder);
                 all.add(table(table.getFileName().toString(), sink, null).read(reader, describe));
             } else if (table == null && !file.getFileName().toString().matches("[._].*")) {
-                all.add(new WrittenFile(written.name(), sink, null, null, written.isCommitted(),
-                        false).read(() -> Readers.file(file.toAbsolutePath()), describe));
+                all.add(new WrittenFile(
+                                written.name(), sink, null, null, written.isCommitted(), false)
+                        .read(() -> Readers.file(file.toAbsolutePath()), describe));
             }
         }
         return all;
@@ -59,6 +66,8 @@ public record WrittenFile(String path, Integer sink, List<String> lines, String 
     /** The nearest folder above a file that has this entry, or null. */
     private static Path folderWith(String entry, Path file) {
         return Stream.iterate(file.getParent(), Objects::nonNull, Path::getParent)
-                .filter(folder -> Files.exists(folder.resolve(entry))).findFirst().orElse(null);
+                .filter(folder -> Files.exists(folder.resolve(entry)))
+                .findFirst()
+                .orElse(null);
     }
 }

@@ -12,7 +12,11 @@ public class Numbers {
     }
 
     public static DataStream<Long> stream() {
-        return environment().fromSequence(0, 299).setParallelism(1).name("numbers").uid("numbers");
+        return environment()
+                .fromSequence(0, 299)
+                .setParallelism(1)
+                .name("numbers")
+                .uid("numbers");
     }
 
     public static long key(long number) {

@@ -66,8 +66,11 @@ public class AppendingCommit implements Sink<Long>, SupportsCommitter<String> {
         @Override
         public void commit(Collection<CommitRequest<String>> requests) throws IOException {
             for (var request : requests) {
-                Files.writeString(Paths.get("ledger.txt"), request.getCommittable(),
-                        StandardOpenOption.CREATE, StandardOpenOption.APPEND);
+                Files.writeString(
+                        Paths.get("ledger.txt"),
+                        request.getCommittable(),
+                        StandardOpenOption.CREATE,
+                        StandardOpenOption.APPEND);
             }
         }
 

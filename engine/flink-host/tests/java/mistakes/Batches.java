@@ -42,8 +42,11 @@ public class Batches implements Sink<Long>, SinkWriter<Long> {
     @Override
     public void flush(boolean isDue) throws IOException {
         if (isDue || flushesAtCheckpoints) {
-            Files.write(Paths.get("numbers.txt"), batch,
-                    StandardOpenOption.CREATE, StandardOpenOption.APPEND);
+            Files.write(
+                    Paths.get("numbers.txt"),
+                    batch,
+                    StandardOpenOption.CREATE,
+                    StandardOpenOption.APPEND);
             batch.clear();
         }
     }

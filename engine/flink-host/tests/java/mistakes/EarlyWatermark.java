@@ -22,7 +22,10 @@ public class EarlyWatermark implements WatermarkGenerator<Long> {
     public static void main(String[] arguments) throws Exception {
         var strategy = WatermarkStrategy.forGenerator(context -> new EarlyWatermark())
                 .withTimestampAssigner((number, time) -> number);
-        Numbers.print(Numbers.stream().assignTimestampsAndWatermarks(strategy).keyBy(Numbers::key)
-                .window(TumblingEventTimeWindows.of(Duration.ofMillis(50))).reduce(Long::sum));
+        Numbers.print(Numbers.stream()
+                .assignTimestampsAndWatermarks(strategy)
+                .keyBy(Numbers::key)
+                .window(TumblingEventTimeWindows.of(Duration.ofMillis(50)))
+                .reduce(Long::sum));
     }
 }

@@ -5,7 +5,10 @@ import right.CountInState;
 
 /** Has a key with an enum, whose hash code differs between processes. */
 public class EnumInKey {
-    public enum Parity { EVEN, ODD }
+    public enum Parity {
+        EVEN,
+        ODD
+    }
 
     public record Group(long key, Parity parity) {}
 

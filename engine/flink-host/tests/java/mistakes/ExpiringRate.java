@@ -24,7 +24,8 @@ public class ExpiringRate extends KeyedProcessFunction<String, String, String> {
     @Override
     public void open(OpenContext context) {
         var state = new ValueStateDescriptor<>("rate", Integer.class);
-        state.enableTimeToLive(StateTtlConfig.newBuilder(Duration.ofSeconds(120)).build());
+        state.enableTimeToLive(
+                StateTtlConfig.newBuilder(Duration.ofSeconds(120)).build());
         rate = getRuntimeContext().getState(state);
     }
 
@@ -43,10 +44,14 @@ public class ExpiringRate extends KeyedProcessFunction<String, String, String> {
     }
 
     public static void main(String[] arguments) throws Exception {
-        var source = KafkaSource.<String>builder().setBootstrapServers("kafka:9092")
-                .setTopics("numbers").setValueOnlyDeserializer(new SimpleStringSchema()).build();
+        var source = KafkaSource.<String>builder()
+                .setBootstrapServers("kafka:9092")
+                .setTopics("numbers")
+                .setValueOnlyDeserializer(new SimpleStringSchema())
+                .build();
         Numbers.print(Numbers.environment()
                 .fromSource(source, WatermarkStrategy.noWatermarks(), "numbers")
-                .keyBy(number -> number).process(new ExpiringRate(arguments.length > 0)));
+                .keyBy(number -> number)
+                .process(new ExpiringRate(arguments.length > 0)));
     }
 }

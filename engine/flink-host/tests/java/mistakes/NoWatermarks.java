@@ -21,13 +21,15 @@ public class NoWatermarks {
         }
         var days = WatermarkStrategy.<String>forMonotonousTimestamps()
                 .withTimestampAssigner((day, time) -> Long.parseLong(day) * 86_400_000);
-        WatermarkStrategy<String> watermarks = switch (arguments[0]) {
-            case "four" -> days;
-            case "idle" -> days.withIdleness(Duration.ofMinutes(1));
-            default -> WatermarkStrategy.noWatermarks();
-        };
+        WatermarkStrategy<String> watermarks =
+                switch (arguments[0]) {
+                    case "four" -> days;
+                    case "idle" -> days.withIdleness(Duration.ofMinutes(1));
+                    default -> WatermarkStrategy.noWatermarks();
+                };
         DataStream<Long> numbers = Numbers.environment()
-                .fromSource(source.build(), watermarks, "numbers").setParallelism(4)
+                .fromSource(source.build(), watermarks, "numbers")
+                .setParallelism(4)
                 .map(Long::parseLong);
         if (arguments[0].equals("assigned")) {
             numbers = numbers.rebalance()

@@ -51,7 +51,9 @@ public class SetByRecord extends KeyedProcessFunction<Long, Long, String>
     public static void main(String[] arguments) throws Exception {
         var strategy = WatermarkStrategy.<Long>forMonotonousTimestamps()
                 .withTimestampAssigner((number, time) -> number);
-        Numbers.print(Numbers.stream().assignTimestampsAndWatermarks(strategy).keyBy(Numbers::key)
+        Numbers.print(Numbers.stream()
+                .assignTimestampsAndWatermarks(strategy)
+                .keyBy(Numbers::key)
                 .process(new SetByRecord(arguments[0])));
     }
 }

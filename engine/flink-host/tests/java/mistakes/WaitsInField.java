@@ -40,16 +40,22 @@ public class WaitsInField extends KeyedCoProcessFunction<String, String, String,
     }
 
     private static DataStream<String> read(StreamExecutionEnvironment flink, String topic) {
-        var source = KafkaSource.<String>builder().setBootstrapServers("kafka:9092")
-                .setTopics(topic).setValueOnlyDeserializer(new SimpleStringSchema()).build();
+        var source = KafkaSource.<String>builder()
+                .setBootstrapServers("kafka:9092")
+                .setTopics(topic)
+                .setValueOnlyDeserializer(new SimpleStringSchema())
+                .build();
         return flink.fromSource(source, WatermarkStrategy.noWatermarks(), topic)
                 .map(line -> MAPPER.readTree(line).get("order").asText());
     }
 
     public static void main(String[] arguments) throws Exception {
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
-        read(flink, "orders").connect(read(flink, "payments")).keyBy(id -> id, id -> id)
-                .process(new WaitsInField()).print();
+        read(flink, "orders")
+                .connect(read(flink, "payments"))
+                .keyBy(id -> id, id -> id)
+                .process(new WaitsInField())
+                .print();
         flink.execute();
     }
 }

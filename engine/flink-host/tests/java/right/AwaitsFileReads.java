@@ -11,11 +11,14 @@ public class AwaitsFileReads {
     public static void main(String[] arguments) throws Exception {
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
         flink.enableCheckpointing(1_000);
-        flink.fromSequence(1, 100).map(number -> {
-            try (var file = AsynchronousFileChannel.open(Path.of("/dev/zero"))) {
-                return number + file.read(ByteBuffer.allocate(8), 0).get(300, TimeUnit.SECONDS);
-            }
-        }).print();
+        flink.fromSequence(1, 100)
+                .map(number -> {
+                    try (var file = AsynchronousFileChannel.open(Path.of("/dev/zero"))) {
+                        return number
+                                + file.read(ByteBuffer.allocate(8), 0).get(300, TimeUnit.SECONDS);
+                    }
+                })
+                .print();
         flink.execute();
     }
 }

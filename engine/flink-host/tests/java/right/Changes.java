@@ -16,12 +16,16 @@ public class Changes {
 
     public static void main(String[] arguments) throws Exception {
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
-        var source = new DataGeneratorSource<>(number -> {
-            new Socket("database.invalid", 3306).close();
-            return new Change();
-        }, 10, TypeInformation.of(Change.class));
+        var source = new DataGeneratorSource<>(
+                number -> {
+                    new Socket("database.invalid", 3306).close();
+                    return new Change();
+                },
+                10,
+                TypeInformation.of(Change.class));
         flink.fromSource(source, WatermarkStrategy.noWatermarks(), "changes")
-                .map(change -> change.id + " " + change.updatedAt).print();
+                .map(change -> change.id + " " + change.updatedAt)
+                .print();
         flink.execute();
     }
 }

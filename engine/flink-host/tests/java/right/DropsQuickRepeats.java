@@ -33,10 +33,14 @@ public class DropsQuickRepeats extends KeyedProcessFunction<String, String, Stri
     }
 
     public static void main(String[] arguments) throws Exception {
-        var source = KafkaSource.<String>builder().setBootstrapServers("kafka:9092")
-                .setTopics("numbers").setValueOnlyDeserializer(new SimpleStringSchema()).build();
+        var source = KafkaSource.<String>builder()
+                .setBootstrapServers("kafka:9092")
+                .setTopics("numbers")
+                .setValueOnlyDeserializer(new SimpleStringSchema())
+                .build();
         Numbers.print(Numbers.environment()
                 .fromSource(source, WatermarkStrategy.noWatermarks(), "numbers")
-                .keyBy(number -> number).process(new DropsQuickRepeats()));
+                .keyBy(number -> number)
+                .process(new DropsQuickRepeats()));
     }
 }

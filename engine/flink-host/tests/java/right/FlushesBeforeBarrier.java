@@ -27,7 +27,9 @@ public class FlushesBeforeBarrier extends AbstractStreamOperator<List<Long>>
     }
 
     public static void main(String[] arguments) throws Exception {
-        Numbers.print(Numbers.environment().fromSequence(0, Long.MAX_VALUE - 1).setParallelism(1)
+        Numbers.print(Numbers.environment()
+                .fromSequence(0, Long.MAX_VALUE - 1)
+                .setParallelism(1)
                 .keyBy(Numbers::key)
                 .transform("batch", Types.LIST(Types.LONG), new FlushesBeforeBarrier())
                 .flatMap((batch, out) -> batch.forEach(out::collect), Types.LONG));

@@ -27,7 +27,8 @@ public class KafkaCounts {
                 .setTransactionalIdPrefix("counts")
                 .build();
         var environment = Numbers.environment();
-        environment.fromSource(source, WatermarkStrategy.noWatermarks(), "numbers")
+        environment
+                .fromSource(source, WatermarkStrategy.noWatermarks(), "numbers")
                 .map(Long::parseLong)
                 .keyBy(Numbers::key)
                 .map(new CountInState())

@@ -34,11 +34,15 @@ public class ParsesTexts {
 
     public static void main(String[] arguments) throws Exception {
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
-        var source = KafkaSource.<Order>builder().setBootstrapServers("kafka:9092")
+        var source = KafkaSource.<Order>builder()
+                .setBootstrapServers("kafka:9092")
                 .setTopics("orders")
-                .setValueOnlyDeserializer(new JsonDeserializationSchema<>(Order.class)).build();
+                .setValueOnlyDeserializer(new JsonDeserializationSchema<>(Order.class))
+                .build();
         flink.fromSource(source, WatermarkStrategy.noWatermarks(), "orders")
-                .filter(ParsesTexts::isValid).map(order -> order.placed).print();
+                .filter(ParsesTexts::isValid)
+                .map(order -> order.placed)
+                .print();
         flink.execute();
     }
 }

@@ -46,8 +46,11 @@ public class StagedFiles implements Sink<Long>, SupportsCommitter<String> {
 
         @Override
         public void write(Long number, Context context) throws IOException {
-            Files.writeString(Paths.get("staged-" + file), number + "\n",
-                    StandardOpenOption.CREATE, StandardOpenOption.APPEND);
+            Files.writeString(
+                    Paths.get("staged-" + file),
+                    number + "\n",
+                    StandardOpenOption.CREATE,
+                    StandardOpenOption.APPEND);
         }
 
         @Override

@@ -26,15 +26,17 @@ public class Threads implements MapFunction<Long, String> {
         Thread thread = new Thread(() -> seen.add(number));
         thread.start();
         thread.join();
-        TIMER.schedule(new TimerTask() {
-            @Override
-            public void run() {
-                synchronized (seen) {
-                    seen.add(number);
-                    seen.notify();
-                }
-            }
-        }, 5);
+        TIMER.schedule(
+                new TimerTask() {
+                    @Override
+                    public void run() {
+                        synchronized (seen) {
+                            seen.add(number);
+                            seen.notify();
+                        }
+                    }
+                },
+                5);
         synchronized (seen) {
             while (seen.size() < 5) {
                 seen.wait();

@@ -46,12 +46,16 @@ public class Visits extends KeyedProcessFunction<String, Visits.Visit, String> {
 
     public static void main(String[] arguments) throws Exception {
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
-        var source = KafkaSource.<Visit>builder().setBootstrapServers("kafka:9092")
+        var source = KafkaSource.<Visit>builder()
+                .setBootstrapServers("kafka:9092")
                 .setTopics("visits")
-                .setValueOnlyDeserializer(new JsonDeserializationSchema<>(Visit.class)).build();
+                .setValueOnlyDeserializer(new JsonDeserializationSchema<>(Visit.class))
+                .build();
         flink.fromSource(source, WatermarkStrategy.noWatermarks(), "visits")
-                .keyBy(visit -> visit.user).process(new Visits())
-                .writeToSocket("metadata.invalid", 80, new SimpleStringSchema()).name("remote");
+                .keyBy(visit -> visit.user)
+                .process(new Visits())
+                .writeToSocket("metadata.invalid", 80, new SimpleStringSchema())
+                .name("remote");
         flink.execute();
     }
 }

@@ -27,7 +27,8 @@ public class WalksJson implements FlatMapFunction<String, String> {
     @Override
     public void flatMap(String line, Collector<String> out) throws Exception {
         JsonNode root = MAPPER.readTree(line);
-        if (root.has("error") || !Set.of("sale").contains(text(root, "kind"))
+        if (root.has("error")
+                || !Set.of("sale").contains(text(root, "kind"))
                 || text(root, "user").equals("test")) {
             return;
         }
@@ -37,7 +38,7 @@ public class WalksJson implements FlatMapFunction<String, String> {
                 switch (item.unit) {
                     case "g" -> out.collect(item.amount / 1e3 + " kg");
                     case "h", "j" -> out.collect(item.amount + item.unit);
-                    default -> { }
+                    default -> {}
                 }
             }
         }
@@ -45,10 +46,14 @@ public class WalksJson implements FlatMapFunction<String, String> {
 
     public static void main(String[] arguments) throws Exception {
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
-        var source = KafkaSource.<String>builder().setBootstrapServers("kafka:9092")
-                .setTopics("sales").setValueOnlyDeserializer(new SimpleStringSchema()).build();
+        var source = KafkaSource.<String>builder()
+                .setBootstrapServers("kafka:9092")
+                .setTopics("sales")
+                .setValueOnlyDeserializer(new SimpleStringSchema())
+                .build();
         flink.fromSource(source, WatermarkStrategy.noWatermarks(), "sales")
-                .flatMap(new WalksJson()).print();
+                .flatMap(new WalksJson())
+                .print();
         flink.execute();
     }
 }

@@ -35,8 +35,9 @@ public class DiffersWithoutMistake {
     static class HashOrder extends RichMapFunction<Long, String> {
         @Override
         public String map(Long number) throws IOException {
-            var state = getRuntimeContext().getState(
-                    new ValueStateDescriptor<>("seen", Types.MAP(Types.LONG, Types.LONG)));
+            var state = getRuntimeContext()
+                    .getState(
+                            new ValueStateDescriptor<>("seen", Types.MAP(Types.LONG, Types.LONG)));
             Map<Long, Long> seen = state.value() == null ? new HashMap<>(256) : state.value();
             seen.put(number, number);
             state.update(seen);

@@ -8,8 +8,11 @@ public class SumInClass {
 
     public static void main(String[] arguments) throws Exception {
         var flink = StreamExecutionEnvironment.getExecutionEnvironment();
-        flink.fromSequence(1, 100).map(SumInClass::of).keyBy(sum -> 0)
-                .reduce((sum, next) -> of(sum.total + next.total)).print();
+        flink.fromSequence(1, 100)
+                .map(SumInClass::of)
+                .keyBy(sum -> 0)
+                .reduce((sum, next) -> of(sum.total + next.total))
+                .print();
         flink.execute();
     }
 

@@ -15,7 +15,13 @@ public abstract class AccessGuard {
     /** O_RDWR of RandomAccessFile. */
     private static final int WRITING_MODE = 2;
 
-    public enum Deed { WRITES, CREATES, DELETES, RENAMES, OPENS }
+    public enum Deed {
+        WRITES,
+        CREATES,
+        DELETES,
+        RENAMES,
+        OPENS
+    }
 
     /** `deed` is a verb, such as "connects to". */
     protected abstract void checkAddress(String deed, InetSocketAddress target);
@@ -42,28 +48,44 @@ public abstract class AccessGuard {
         installSockets(patches);
         installIo(patches);
         installNio(patches);
-        patches.before("java.lang.ProcessImpl", "start",
-                call -> checkProgram(((String[]) call[1])[0]));
+        patches.before(
+                "java.lang.ProcessImpl", "start", call -> checkProgram(((String[]) call[1])[0]));
     }
 
     private void installSockets(Patches patches) {
         String toAddress = "\\(Ljava/net/ProtocolFamily;.*InetAddress;I\\)";
-        patches.before("sun.nio.ch.Net", "connect" + toAddress, call -> checkAddress("connects to",
-                new InetSocketAddress((InetAddress) call[3], (int) call[4])));
+        patches.before(
+                "sun.nio.ch.Net",
+                "connect" + toAddress,
+                call -> checkAddress(
+                        "connects to",
+                        new InetSocketAddress((InetAddress) call[3], (int) call[4])));
         patches.before("sun.nio.ch.Net", "bind" + toAddress, call -> {
             if ((int) call[4] != 0) {
-                checkAddress("listens on",
-                        new InetSocketAddress((InetAddress) call[3], (int) call[4]));
+                checkAddress(
+                        "listens on", new InetSocketAddress((InetAddress) call[3], (int) call[4]));
             }
         });
-        for (String server : List.of("java.net.ServerSocket", "sun.nio.ch.ServerSocketChannelImpl",
+        for (String server : List.of(
+                "java.net.ServerSocket",
+                "sun.nio.ch.ServerSocketChannelImpl",
                 "sun.nio.ch.AsynchronousServerSocketChannelImpl")) {
-            patches.before(server, "bind\\(.*;I\\)", call -> checkServer(call[0],
-                    call[1] instanceof InetSocketAddress local ? local : new InetSocketAddress(0)));
+            patches.before(
+                    server,
+                    "bind\\(.*;I\\)",
+                    call -> checkServer(
+                            call[0],
+                            call[1] instanceof InetSocketAddress local
+                                    ? local
+                                    : new InetSocketAddress(0)));
         }
-        patches.before("sun.nio.ch.DatagramChannelImpl", "send\\(Ljava/io/FileDescriptor",
+        patches.before(
+                "sun.nio.ch.DatagramChannelImpl",
+                "send\\(Ljava/io/FileDescriptor",
                 call -> checkAddress("sends a datagram to", (InetSocketAddress) call[3]));
-        patches.before("sun.nio.ch.UnixDomainSockets", "connect\\(.*Path;\\)",
+        patches.before(
+                "sun.nio.ch.UnixDomainSockets",
+                "connect\\(.*Path;\\)",
                 call -> change(Deed.OPENS, call[2]));
         // Netty's native sockets are not guarded. It falls back to the JDK's, even if it is shaded.
         patches.before("java.lang.Runtime", "load(Library)?0", call -> {
@@ -72,16 +94,22 @@ public abstract class AccessGuard {
             }
         });
         int echoPort = 7;
-        patches.before("java.net.InetAddress", "isReachable", call ->
-                checkAddress("pings", new InetSocketAddress((InetAddress) call[0], echoPort)));
+        patches.before(
+                "java.net.InetAddress",
+                "isReachable",
+                call -> checkAddress(
+                        "pings", new InetSocketAddress((InetAddress) call[0], echoPort)));
     }
 
     private void installIo(Patches patches) {
         String file = "java.io.File";
-        patches.before(file,
+        patches.before(
+                file,
                 "(exists|isFile|isDirectory|canRead|length|lastModified|normalizedList)\\(",
                 call -> call[0] = locate(call[0]));
-        patches.before(file, "createNewFile|set(LastModified|Read|Writable|Executable)",
+        patches.before(
+                file,
+                "createNewFile|set(LastModified|Read|Writable|Executable)",
                 call -> change(Deed.WRITES, call[0]));
         patches.before(file, "delete", call -> change(Deed.DELETES, call[0]));
         patches.before(file, "mkdir\\(", call -> makeFolder(call[0]));
@@ -94,7 +122,9 @@ public abstract class AccessGuard {
 
     private void installNio(Patches patches) {
         String system = "sun.nio.fs.UnixNativeDispatcher";
-        patches.before(system, "(l?stat2?|access|exists|opendir|realpath)\\(",
+        patches.before(
+                system,
+                "(l?stat2?|access|exists|opendir|realpath)\\(",
                 call -> call[1] = locate(call[1]));
         patches.before(system, "open\\(", call -> open(call, WRITING_FLAGS));
         patches.before(system, "(unlink|rmdir)\\(", call -> change(Deed.DELETES, call[1]));
@@ -104,7 +134,9 @@ public abstract class AccessGuard {
         patches.before(system, "(rename|link)\\(", call -> rename(call[1], call[2]));
         // A SecureDirectoryStream would delete without a path.
         patches.instead(system, "openatSupported", call -> false);
-        patches.before("sun.nio.fs.UnixFileSystemProvider", "copy\\(",
+        patches.before(
+                "sun.nio.fs.UnixFileSystemProvider",
+                "copy\\(",
                 call -> change(Deed.WRITES, call[2]));
     }
 

@@ -35,11 +35,15 @@ import org.objectweb.asm.tree.MethodNode;
 public final class Patches implements ClassFileTransformer {
     /** Holds the hooks, in a package that all classes see. */
     private static final Type BRIDGE = Type.getObjectType("java/lang/StormglassHooks");
+
     private static final Type HOOK = Type.getType(Function.class);
     private static final Type HOOKS = Type.getType(Function[].class);
     private static final Type OBJECT = Type.getType(Object.class);
 
-    private enum Place { ENTRY, USE }
+    private enum Place {
+        ENTRY,
+        USE
+    }
 
     private record Patch(Place place, Pattern member, int hook) {}
 
@@ -99,8 +103,13 @@ public final class Patches implements ClassFileTransformer {
 
     private void defineBridge() throws ReflectiveOperationException {
         ClassWriter bridge = new ClassWriter(0);
-        bridge.visit(Opcodes.V17, Opcodes.ACC_PUBLIC, BRIDGE.getInternalName(), null,
-                OBJECT.getInternalName(), null);
+        bridge.visit(
+                Opcodes.V17,
+                Opcodes.ACC_PUBLIC,
+                BRIDGE.getInternalName(),
+                null,
+                OBJECT.getInternalName(),
+                null);
         bridge.visitField(
                 Opcodes.ACC_PUBLIC | Opcodes.ACC_STATIC, "all", HOOKS.getDescriptor(), null, null);
         MethodHandles.privateLookupIn(Object.class, MethodHandles.lookup())
@@ -204,8 +213,12 @@ public final class Patches implements ClassFileTransformer {
         code.push(patch.hook);
         code.arrayLoad(HOOK);
         code.swap();
-        code.visitMethodInsn(Opcodes.INVOKEINTERFACE, HOOK.getInternalName(), "apply",
-                Type.getMethodDescriptor(OBJECT, OBJECT), true);
+        code.visitMethodInsn(
+                Opcodes.INVOKEINTERFACE,
+                HOOK.getInternalName(),
+                "apply",
+                Type.getMethodDescriptor(OBJECT, OBJECT),
+                true);
     }
 
     private static List<Argument> arguments(ClassNode type, MethodNode method) {

@@ -15,6 +15,7 @@ import java.util.function.LongSupplier;
 public final class Unseeded {
     /** The state that marks a generator as unseeded. It also survives serialization. */
     private static final long MARK = 0x5701_26A5_5EEDL;
+
     private static final long GOLDEN_RATIO = 0x9E37_79B9_7F4A_7C15L;
     private static final Field STATE = field(Random.class, "seed");
     private static final Field GAMMA = field(SplittableRandom.class, "gamma");
@@ -25,20 +26,32 @@ public final class Unseeded {
         String random = "java.util.Random";
         patches.filter(random, "seedUniquifier\\(", real -> MARK);
         patches.filter(random, "nanoTime", real -> 0L);
-        patches.instead(random, "initialScramble",
+        patches.instead(
+                random,
+                "initialScramble",
                 call -> (long) call[1] == MARK || isFromClock.test((long) call[1]) ? MARK : null);
-        patches.instead(random, "next\\(", call ->
-                is(call[0]) ? (int) (draw.getAsLong() >>> (Long.SIZE - (int) call[1])) : null);
+        patches.instead(
+                random,
+                "next\\(",
+                call -> is(call[0])
+                        ? (int) (draw.getAsLong() >>> (Long.SIZE - (int) call[1]))
+                        : null);
         // The real one keeps every second number for later.
-        patches.instead(random, "nextGaussian\\(\\)", call ->
-                is(call[0]) ? new Random(((Random) call[0]).nextLong()).nextGaussian() : null);
+        patches.instead(
+                random,
+                "nextGaussian\\(\\)",
+                call -> is(call[0])
+                        ? new Random(((Random) call[0]).nextLong()).nextGaussian()
+                        : null);
         patches.instead(
                 "java.util.concurrent.ThreadLocalRandom", "nextSeed", call -> draw.getAsLong());
         Method mixGamma = SplittableRandom.class.getDeclaredMethod("mixGamma", long.class);
         mixGamma.setAccessible(true);
         Object markedGamma = mixGamma.invoke(null, MARK + GOLDEN_RATIO);
         patches.filter("java.util.SplittableRandom", "getAndAdd", real -> MARK);
-        patches.instead("java.util.SplittableRandom", "nextSeed",
+        patches.instead(
+                "java.util.SplittableRandom",
+                "nextSeed",
                 call -> markedGamma.equals(read(GAMMA, call[0])) ? draw.getAsLong() : null);
         // The order of Set.of and Map.of.
         String collections = "java.util.ImmutableCollections$";
@@ -51,7 +64,8 @@ public final class Unseeded {
     }
 
     public static boolean is(Object generator) {
-        return generator instanceof ThreadLocalRandom || generator instanceof SecureRandom
+        return generator instanceof ThreadLocalRandom
+                || generator instanceof SecureRandom
                 || generator instanceof Random
                         && read(STATE, generator) instanceof AtomicLong state
                         && state.get() == MARK;

@@ -17,10 +17,12 @@ public final class DurableState implements StateProvider {
     private static final class Table implements KeyValueState<Object, Object> {
         /** The prefix of its keys in the store, and the key of its prepared changes. */
         private final String root;
+
         private final String preparedKey;
         private final Serializer<Object> serializer;
         /** Changes by their keys in the store. An empty value deletes. */
         private final Map<String, String> changed = new TreeMap<>();
+
         private final Map<String, String> prepared = new TreeMap<>();
 
         @SuppressWarnings("unchecked")
@@ -70,7 +72,8 @@ public final class DurableState implements StateProvider {
             Map<String, String> all = Hub.scan(root);
             all.putAll(prepared);
             all.putAll(changed);
-            return all.keySet().stream().filter(key -> !all.get(key).isEmpty())
+            return all.keySet().stream()
+                    .filter(key -> !all.get(key).isEmpty())
                     .map(key -> Map.entry(read(key.substring(root.length())), read(all.get(key))))
                     .iterator();
         }

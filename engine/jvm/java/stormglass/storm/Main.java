@@ -100,21 +100,27 @@ public final class Main {
             return switch (method) {
                 case "getName", "toString" -> name;
                 case "hashCode" -> 0;
-                default -> method.startsWith("is")
-                        ? levels.stream().anyMatch(method.toLowerCase()::contains) : null;
+                default ->
+                    method.startsWith("is")
+                            ? levels.stream().anyMatch(method.toLowerCase()::contains)
+                            : null;
             };
         }
     }
 
     private static Object logger(String name) {
         boolean isOfStorm = name.matches("org\\.apache\\.storm\\.(?!starter|flux\\.wrappers).*");
-        return Proxy.newProxyInstance(Main.class.getClassLoader(), new Class<?>[] {Logger.class},
+        return Proxy.newProxyInstance(
+                Main.class.getClassLoader(),
+                new Class<?>[] {Logger.class},
                 new Log(name, isOfStorm));
     }
 
     /** Returns an object whose methods are answered by their names and arguments. */
     static <T> T proxy(Class<T> type, BiFunction<String, Object[], Object> answer) {
-        return type.cast(Proxy.newProxyInstance(Main.class.getClassLoader(), new Class<?>[] {type},
+        return type.cast(Proxy.newProxyInstance(
+                Main.class.getClassLoader(),
+                new Class<?>[] {type},
                 (self, method, given) -> answer.apply(method.getName(), given)));
     }
 }

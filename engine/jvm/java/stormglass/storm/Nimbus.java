@@ -24,6 +24,7 @@ public final class Nimbus {
         {"storm.spout.ShellSpout", "a `ShellSpout`; run it from a Flux file, without Java"},
         {"storm.testing.FeederSpout", "a `FeederSpout`, which works only in the JVM of `main`"},
     };
+
     private static boolean hasTopology;
 
     /** Returns the settings of the cluster. In local mode a worker needs no supervisor. */
@@ -65,9 +66,11 @@ public final class Nimbus {
             normalize(settings, topology);
             String folder = ConfigUtils.supervisorStormDistRoot(settings, ID);
             Files.createDirectories(Path.of(folder));
-            Files.write(Path.of(ConfigUtils.supervisorStormConfPath(folder)),
+            Files.write(
+                    Path.of(ConfigUtils.supervisorStormConfPath(folder)),
                     Utils.toCompressedJsonConf(settings));
-            Files.write(Path.of(ConfigUtils.supervisorStormCodePath(folder)),
+            Files.write(
+                    Path.of(ConfigUtils.supervisorStormCodePath(folder)),
                     Utils.serialize(topology));
             report(settings, topology, isReplaced ? provider : null);
         } catch (InvalidTopologyException invalid) {
@@ -99,8 +102,10 @@ public final class Nimbus {
             for (String key : List.of(REGISTER, DECORATORS)) {
                 Set<Object> merged = new LinkedHashSet<>();
                 for (Object part : Arrays.asList(settings.get(key), own.get(key))) {
-                    merged.addAll(part instanceof Collection<?> list ? list
-                            : part == null ? List.of() : List.of(part));
+                    merged.addAll(
+                            part instanceof Collection<?> list
+                                    ? list
+                                    : part == null ? List.of() : List.of(part));
                 }
                 settings.put(key, new ArrayList<>(merged));
             }
@@ -137,11 +142,16 @@ public final class Nimbus {
         });
         List<String> spouts = topology.get_spouts().keySet().stream().sorted().toList();
         boolean isTrident = spouts.stream().anyMatch(name -> name.startsWith("$mastercoord"));
-        Observations.send("submitted",
+        Observations.send(
+                "submitted",
                 List.copyOf(new TreeMap<>(StormCommon.stormTaskInfo(topology, settings)).values()),
-                executors(settings, topology), spouts,
-                List.copyOf(windows), List.copyOf(lastBolts),
+                executors(settings, topology),
+                spouts,
+                List.copyOf(windows),
+                List.copyOf(lastBolts),
                 ObjectReader.getInt(settings.get("topology.message.timeout.secs")),
-                StormCommon.hasAckers(settings), isTrident, provider);
+                StormCommon.hasAckers(settings),
+                isTrident,
+                provider);
     }
 }

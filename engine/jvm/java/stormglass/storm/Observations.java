@@ -42,7 +42,8 @@ public final class Observations {
 
     static String text(Object value) {
         String text = text(value, 0);
-        return text.length() <= MAX_TEXT ? text
+        return text.length() <= MAX_TEXT
+                ? text
                 : text.substring(0, MAX_TEXT) + "..." + Integer.toHexString(text.hashCode());
     }
 

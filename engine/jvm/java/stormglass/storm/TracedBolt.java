@@ -13,6 +13,7 @@ import stormglass.turns.Adapter;
 final class TracedBolt implements IBolt {
     /** Time between two looks for tuples that can no longer be acked. */
     private static final long SWEEP_MILLIS = 15_000;
+
     private static final List<TracedBolt> ALL = new ArrayList<>();
     /** The tuple that the calling thread executes. */
     private static final ThreadLocal<Tuple> EXECUTING = new ThreadLocal<>();
@@ -20,6 +21,7 @@ final class TracedBolt implements IBolt {
     private final IBolt bolt;
     /** The tuples that an acker waits for, by their numbers. */
     private final TreeMap<Long, WeakReference<Tuple>> unanswered = new TreeMap<>();
+
     private Set<Long> swept = Set.of();
     private Set<Long> held = Set.of();
     private int task;
@@ -96,7 +98,10 @@ final class TracedBolt implements IBolt {
         });
     }
 
-    private List<Integer> onEmit(String stream, Collection<Tuple> anchors, List<Object> values,
+    private List<Integer> onEmit(
+            String stream,
+            Collection<Tuple> anchors,
+            List<Object> values,
             Supplier<List<Integer>> emit) {
         long cause = TracedTuple.numberOf(EXECUTING.get());
         return new TracedTuple.Emit(task, stream, values, null, cause, anchors).trace(emit);

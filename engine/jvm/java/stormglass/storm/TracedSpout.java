@@ -14,6 +14,7 @@ import stormglass.turns.Adapter;
 final class TracedSpout implements ISpout {
     /** Time in which the other workers begin to listen. */
     private static final long START_MILLIS = 2_000;
+
     private static final long IDLE_MILLIS = 100;
     /** Multiple of the limit for a spout with failed tuples, which may come after new ones. */
     private static final int REPLAY_LIMITS = 3;
@@ -26,10 +27,12 @@ final class TracedSpout implements ISpout {
     private final long limit = Main.setting("tuples");
     /** Number of tuples that a spout has emitted in an earlier start. */
     private final long reached = Main.setting("reached");
+
     private final long pace = Main.setting("pace");
     private final Map<Object, Message> pending = new HashMap<>();
     /** The values of the failed tuples that it has not emitted again, by their ids. */
     private final Map<Object, List<String>> failed = new HashMap<>();
+
     private long due = System.currentTimeMillis() + START_MILLIS;
     private long emitted;
     private long replayed;
@@ -87,8 +90,8 @@ final class TracedSpout implements ISpout {
         if (id != null) {
             pending.put(id, new Message(TracedTuple.nextNumber(), texts));
         }
-        var receivers = new TracedTuple.Emit(task, stream, values, id, 0, null)
-                .trace(() -> emit.apply(id));
+        var receivers =
+                new TracedTuple.Emit(task, stream, values, id, 0, null).trace(() -> emit.apply(id));
         if (Main.setting("copies") > 1) {
             new TracedTuple.Emit(task, stream, values, null, 0, null).trace(() -> emit.apply(null));
         }

@@ -36,8 +36,13 @@ final class TracedState {
         }
 
         Object report(Object result) {
-            Observations.send("updated", Observations.TASK.get(), Observations.text(owner),
-                    Observations.text(key), stored, Observations.text(updater.update(null)),
+            Observations.send(
+                    "updated",
+                    Observations.TASK.get(),
+                    Observations.text(owner),
+                    Observations.text(key),
+                    stored,
+                    Observations.text(updater.update(null)),
                     Observations.text(result));
             return result;
         }

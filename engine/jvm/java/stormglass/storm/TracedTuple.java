@@ -13,6 +13,7 @@ final class TracedTuple extends TupleImpl {
 
     /** The tuple that the calling thread emits, writes or reads; 0 for one of Storm's own. */
     private static final ThreadLocal<Mark> MARK = ThreadLocal.withInitial(() -> new Mark(0, false));
+
     private static final ThreadLocal<Long> WRITTEN = new ThreadLocal<>();
     /** The high half is the number of this start of a worker. */
     private static long lastNumber = Main.setting("life") << 32;
@@ -40,7 +41,12 @@ final class TracedTuple extends TupleImpl {
     }
 
     /** One call of `emit`. `message` is the id that a spout gives, and `cause` what a bolt has. */
-    record Emit(int task, String stream, List<Object> values, Object message, long cause,
+    record Emit(
+            int task,
+            String stream,
+            List<Object> values,
+            Object message,
+            long cause,
             Collection<Tuple> anchors) {
         /** Lets `emit` pass the tuple to Storm, which returns its receivers. */
         List<Integer> trace(Supplier<List<Integer>> emit) {
@@ -51,11 +57,20 @@ final class TracedTuple extends TupleImpl {
             try {
                 List<Integer> receivers = emit.get();
                 if (isData) {
-                    Observations.send("emitted", mark.number, task, stream,
-                            Observations.values(values), receivers,
-                            message == null ? null : Observations.text(message), cause,
-                            anchors == null ? List.of()
-                                    : anchors.stream().map(TracedTuple::numberOf).toList());
+                    Observations.send(
+                            "emitted",
+                            mark.number,
+                            task,
+                            stream,
+                            Observations.values(values),
+                            receivers,
+                            message == null ? null : Observations.text(message),
+                            cause,
+                            anchors == null
+                                    ? List.of()
+                                    : anchors.stream()
+                                            .map(TracedTuple::numberOf)
+                                            .toList());
                 }
                 return receivers;
             } catch (RuntimeException failure) {
@@ -74,7 +89,9 @@ final class TracedTuple extends TupleImpl {
 
     static byte[] withNumber(byte[] bytes) {
         return ByteBuffer.allocate(bytes.length + Long.BYTES)
-                .put(bytes).putLong(WRITTEN.get()).array();
+                .put(bytes)
+                .putLong(WRITTEN.get())
+                .array();
     }
 
     static void beginReading(byte[] bytes) {

@@ -31,7 +31,8 @@ public final class Workers {
         List<String> own = List.of(System.getProperty("stormglass.executors").split(","));
         Assignment assignment = new Assignment("");
         for (int i = 0; i < executors.size(); i++) {
-            NodeInfo place = own.contains("" + i) ? new NodeInfo("own", Set.of((long) OWN_PORT))
+            NodeInfo place = own.contains("" + i)
+                    ? new NodeInfo("own", Set.of((long) OWN_PORT))
                     : new NodeInfo("other", Set.of((long) OTHER_PORT));
             assignment.put_to_executor_node_port(executors.get(i), place);
             assignment.put_to_node_host(place.get_node(), "localhost");
@@ -44,8 +45,16 @@ public final class Workers {
             }
             return connection(hub);
         });
-        new Worker(cluster, network, Nimbus.ID, "own", 0, OWN_PORT, "worker",
-                () -> () -> supervisor).start();
+        new Worker(
+                        cluster,
+                        network,
+                        Nimbus.ID,
+                        "own",
+                        0,
+                        OWN_PORT,
+                        "worker",
+                        () -> () -> supervisor)
+                .start();
     }
 
     /** Like Storm's client of Netty, it drops tuples while it has no connection. */
@@ -93,9 +102,11 @@ public final class Workers {
             // It reports on the real JVM.
             return Main.proxy(IBolt.class, (method, given) -> null);
         }
-        return component instanceof Acker ? component
-                : component instanceof IBolt bolt ? new TracedBolt(bolt)
-                : new TracedSpout((ISpout) component);
+        return component instanceof Acker
+                ? component
+                : component instanceof IBolt bolt
+                        ? new TracedBolt(bolt)
+                        : new TracedSpout((ISpout) component);
     }
 
     /** A worker itself asks ZooKeeper only whether its topology is active. */

@@ -27,6 +27,7 @@ public final class Adapter {
         {"trident.operation.impl.CombinerAggStateUpdater", "updateState"},
         {"trident.operation.impl.ReducerAggStateUpdater", "updateState"},
     };
+
     private static final String NEW_TUPLE = "<init>\\(Lorg/apache/storm/task/GeneralTopology";
     /** A class, a call in it whose result the adapter may exchange, and a name for that. */
     private static final String[][] RESULTS = {
@@ -55,7 +56,8 @@ public final class Adapter {
     static Object call(String name, Object[] call) {
         Strand me = Turns.current();
         return me == null || me.instance.adapter == null
-                ? null : me.instance.adapter.apply(name, call);
+                ? null
+                : me.instance.adapter.apply(name, call);
     }
 
     /** Sets the hooks of the calling instance. Their results are those of `Patches.instead`. */

@@ -35,15 +35,17 @@ public final class Agent {
         installThreads(patches);
         installProcess(patches);
         installNames(patches);
-        patches.instead("java.time.Clock", "currentInstant",
+        patches.instead(
+                "java.time.Clock",
+                "currentInstant",
                 call -> Instant.ofEpochMilli(Hooks.currentTimeMillis()));
         Unseeded.install(patches, Hooks::draw, seed -> false);
         instead(patches, "java.security.SecureRandom", "nextBytes\\(\\[B\\)", (me, call) -> {
             new SplittableRandom(Hooks.draw()).nextBytes((byte[]) call[1]);
             return DONE;
         });
-        patches.instead("java.lang.invoke.MethodType", "hashCode",
-                call -> hash((MethodType) call[0]));
+        patches.instead(
+                "java.lang.invoke.MethodType", "hashCode", call -> hash((MethodType) call[0]));
         RunGuard.ONE.guard(patches);
         KafkaClients.install(patches);
         Adapter.install(patches);
@@ -70,7 +72,10 @@ public final class Agent {
     }
 
     /** Like `Patches.instead`, for the threads that take turns. */
-    static void instead(Patches patches, String type, String method,
+    static void instead(
+            Patches patches,
+            String type,
+            String method,
             BiFunction<Strand, Object[], Object> hook) {
         patches.instead(type, method, call -> {
             Strand me = Turns.current();
@@ -101,30 +106,57 @@ public final class Agent {
             other.wakeAt = 0;
             return DONE;
         });
-        instead(patches, THREAD, "join\\(J\\)", (me, call) -> Turns.find((Thread) call[0]) == null
-                ? null : waiting(() -> Hooks.join(me, (Thread) call[0], (long) call[1])));
+        instead(
+                patches,
+                THREAD,
+                "join\\(J\\)",
+                (me, call) -> Turns.find((Thread) call[0]) == null
+                        ? null
+                        : waiting(() -> Hooks.join(me, (Thread) call[0], (long) call[1])));
         if (Runtime.version().feature() < 21) {
-            instead(patches, THREAD, "nextThreadNum",
+            instead(
+                    patches,
+                    THREAD,
+                    "nextThreadNum",
                     (me, call) -> me.instance.threadNumber.getAndIncrement());
         } else {
-            instead(patches, THREAD, "genThreadName",
+            instead(
+                    patches,
+                    THREAD,
+                    "genThreadName",
                     (me, call) -> "Thread-" + me.instance.threadNumber.getAndIncrement());
         }
-        patches.filter("java.util.concurrent.Executors$DefaultThreadFactory", "poolNumber",
+        patches.filter(
+                "java.util.concurrent.Executors$DefaultThreadFactory",
+                "poolNumber",
                 real -> Turns.current() == null ? real : Turns.current().instance.poolNumber);
         // The collector does not take turns, so a program never hears of it.
-        instead(patches, "java.lang.ref.ReferenceQueue", "remove\\(\\)",
+        instead(
+                patches,
+                "java.lang.ref.ReferenceQueue",
+                "remove\\(\\)",
                 (me, call) -> waiting(() -> Hooks.await(null, Turns.NEVER)));
         // A timer's cleaner would keep the tasks of a killed instance, and so all its classes.
         patches.before("java.util.Timer$ThreadReaper", "<init>", call -> call[1] = call[2] = null);
         patches.instead("java.util.Timer$ThreadReaper", "run", call -> DONE);
-        instead(patches, "java.util.concurrent.ForkJoinPool", "commonPool",
+        instead(
+                patches,
+                "java.util.concurrent.ForkJoinPool",
+                "commonPool",
                 (me, call) -> me.instance.commonPool());
-        patches.filter(FUTURE, "ASYNC_POOL",
-                real -> Turns.current() == null ? real : Turns.current().instance.commonPool());
+        patches.filter(
+                FUTURE,
+                "ASYNC_POOL",
+                real -> Turns.current() == null
+                        ? real
+                        : Turns.current().instance.commonPool());
         if (Runtime.version().feature() < 25) {
-            patches.filter(FUTURE + "$Delayer", "delayer",
-                    real -> Turns.current() == null ? real : Turns.current().instance.delayer());
+            patches.filter(
+                    FUTURE + "$Delayer",
+                    "delayer",
+                    real -> Turns.current() == null
+                            ? real
+                            : Turns.current().instance.delayer());
         }
     }
 
@@ -133,8 +165,7 @@ public final class Agent {
         String goBetweens =
                 "(stormglass(?!\\.storm)|java\\.util|java\\.lang(?!\\.ref\\.)|jdk\\.internal\\.vm)";
         StackWalker stack = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);
-        return stack.walk(frames -> frames
-                .map(StackWalker.StackFrame::getDeclaringClass)
+        return stack.walk(frames -> frames.map(StackWalker.StackFrame::getDeclaringClass)
                 .filter(type -> !type.getName().matches(goBetweens + "\\..*"))
                 .findFirst()
                 .filter(type -> type.getModule().isNamed() && !type.getName().contains(".reflect."))
@@ -147,7 +178,10 @@ public final class Agent {
                     && call[1].getClass().getModule().isNamed();
             return isOfJdk || me.onceDepth > 0 ? DONE : me.instance.hooks.add((Thread) call[1]);
         });
-        instead(patches, RUNTIME, "removeShutdownHook",
+        instead(
+                patches,
+                RUNTIME,
+                "removeShutdownHook",
                 (me, call) -> me.instance.hooks.remove((Thread) call[1]));
         instead(patches, RUNTIME, "exit\\(", (me, call) -> {
             me.instance.shutDown((int) call[1]);
@@ -164,7 +198,10 @@ public final class Agent {
         // A JVM takes one such factory, and each Tomcat brings its own.
         instead(patches, "java.net.URL", "setURLStreamHandlerFactory", (me, call) -> DONE);
         instead(patches, "java.lang.System", "getenv\\(\\)", (me, call) -> me.instance.variables);
-        instead(patches, "java.lang.System", "getenv\\(L",
+        instead(
+                patches,
+                "java.lang.System",
+                "getenv\\(L",
                 (me, call) -> me.instance.variables.get((String) call[1]));
     }
 
@@ -172,8 +209,8 @@ public final class Agent {
     private static void installNames(Patches patches) {
         String names = "java.net.InetAddress";
         patches.instead(names, "getLocalHost\\(", call -> InetAddress.getLoopbackAddress());
-        patches.instead(names, "getHostFromNameService",
-                call -> ((InetAddress) call[1]).getHostAddress());
+        patches.instead(
+                names, "getHostFromNameService", call -> ((InetAddress) call[1]).getHostAddress());
         patches.instead(names, "getAddressesFromNameService", call -> {
             try {
                 byte[] loopback = {127, 0, 0, 1};

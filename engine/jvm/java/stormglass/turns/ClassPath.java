@@ -22,9 +22,10 @@ import java.util.regex.Pattern;
 final class ClassPath {
     private static final Pattern SHARED = Pattern.compile(
             "org\\.(rocksdb|apache\\.storm\\.(shade|thrift|generated))\\..*|org\\.apache\\.kafka\\."
-            + "(clients|common|server|shaded|streams(?!\\.examples\\.|\\.scala\\.))\\..*");
+                    + "(clients|common|server|shaded|streams(?!\\.examples\\.|\\.scala\\.))\\..*");
     /** The folders in which a jar of Spring Boot has its classes and its libraries. */
     private static final String BOOT_CLASSES = "BOOT-INF/classes/";
+
     private static final String BOOT_LIBRARIES = "BOOT-INF/lib/";
 
     private final List<URL> places = new ArrayList<>();
@@ -54,7 +55,8 @@ final class ClassPath {
         }
         try (JarFile jar = new JarFile(file)) {
             Attributes manifest = jar.getManifest() == null
-                    ? new Attributes() : jar.getManifest().getMainAttributes();
+                    ? new Attributes()
+                    : jar.getManifest().getMainAttributes();
             String start = manifest.getValue("Start-Class");
             if (places.isEmpty()) {
                 mainClass = start != null ? start : manifest.getValue("Main-Class");
@@ -98,12 +100,14 @@ final class ClassPath {
     /** Returns a hash that tells the copies of a class apart; 0 for a class of the JDK. */
     static int hash(Class<?> type) {
         return type.getClassLoader() instanceof Loader own
-                ? 31 * type.getName().hashCode() + own.number : 0;
+                ? 31 * type.getName().hashCode() + own.number
+                : 0;
     }
 
     private final class Loader extends URLClassLoader {
         /** Null for the shared loader itself. */
         private final Loader shared;
+
         private final int number = loaders++;
 
         Loader(Loader shared) {
@@ -113,7 +117,9 @@ final class ClassPath {
 
         @Override
         protected Class<?> loadClass(String name, boolean resolves) throws ClassNotFoundException {
-            if (shared != null && name.startsWith("org.") && SHARED.matcher(name).matches()) {
+            if (shared != null
+                    && name.startsWith("org.")
+                    && SHARED.matcher(name).matches()) {
                 return shared.loadClass(name);
             }
             Hooks.beginOnce();

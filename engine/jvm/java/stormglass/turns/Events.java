@@ -25,7 +25,11 @@ final class Events {
 
     /** Adds an event that can wait. */
     static void note(String name, String... fields) {
-        UNSENT.append('!').append(name).append(' ').append(String.join(" ", fields)).append('\n');
+        UNSENT.append('!')
+                .append(name)
+                .append(' ')
+                .append(String.join(" ", fields))
+                .append('\n');
         if (UNSENT.length() > MAX_UNSENT) {
             Turns.stop();
         }

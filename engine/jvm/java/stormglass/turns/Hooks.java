@@ -15,6 +15,7 @@ public final class Hooks {
     private static final Object PARK = new Object();
     /** A thread that reads the clock this often without a wait is taken to spin on it. */
     private static final int SPIN_READINGS = 1_000;
+
     private static final long SPIN_PAUSE = 10 * Turns.MILLISECOND;
     private static final long OWNER = Turns.UNSAFE.objectFieldOffset(
             AbstractOwnableSynchronizer.class, "exclusiveOwnerThread");
@@ -23,6 +24,7 @@ public final class Hooks {
     private static final Map<String, Integer> IDENTITIES = new HashMap<>();
     /** The wall clock at the start of the run, in milliseconds since 1970. */
     private static long epoch;
+
     private static long lastNanoTime;
     private static boolean isContended;
 
@@ -224,7 +226,8 @@ public final class Hooks {
 
     public static long currentTimeMillis() {
         return Turns.current() == null
-                ? System.currentTimeMillis() : epoch + readClock() / Turns.MILLISECOND;
+                ? System.currentTimeMillis()
+                : epoch + readClock() / Turns.MILLISECOND;
     }
 
     private static long readClock() {

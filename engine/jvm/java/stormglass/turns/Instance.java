@@ -23,6 +23,7 @@ import java.util.stream.Stream;
 final class Instance {
     /** The exit status after SIGTERM. */
     static final int TERMINATED = 143;
+
     private static final int MAX_LINE_BYTES = 1 << 16;
     private static final Properties PROPERTIES = System.getProperties();
 
@@ -31,15 +32,19 @@ final class Instance {
     final Map<String, String> variables = new TreeMap<>(System.getenv());
     /** Settings that replace those of the program's Kafka clients. */
     final Map<String, String> settings = new TreeMap<>();
+
     final List<Thread> hooks = new ArrayList<>();
     /** Its open objects of the class `RocksDB`. */
     final List<Object> databases = new ArrayList<>();
+
     final Properties properties = (Properties) PROPERTIES.clone();
     /** The numbers in the default names of its threads and of its pools. */
     final AtomicInteger threadNumber = new AtomicInteger();
+
     final AtomicInteger poolNumber = new AtomicInteger(1);
     /** Null unless it is a process of Storm. */
     BiFunction<String, Object[], Object> adapter;
+
     boolean isPaused;
     boolean isDead;
 

@@ -12,12 +12,17 @@ final class KafkaClients {
     private static final String COMMON = "org.apache.kafka.common.";
 
     static void install(Patches patches) {
-        Agent.instead(patches, COMMON + "config.AbstractConfig", "<init>\\(.*Map;.*Map;Z\\)",
+        Agent.instead(
+                patches,
+                COMMON + "config.AbstractConfig",
+                "<init>\\(.*Map;.*Map;Z\\)",
                 (me, call) -> call[2] = withSettings(me.instance, call[1], (Map<?, ?>) call[2]));
         patches.instead(COMMON + "config.AbstractConfig", "logAll", call -> Agent.DONE);
         // All instances would have the same names in JMX.
         patches.instead(COMMON + "utils.AppInfoParser", "(un)?registerAppInfo", call -> Agent.DONE);
-        patches.instead(COMMON + "metrics.JmxReporter", "init\\(|metric(Change|Removal)",
+        patches.instead(
+                COMMON + "metrics.JmxReporter",
+                "init\\(|metric(Change|Removal)",
                 call -> Agent.DONE);
         Agent.instead(patches, "org.rocksdb.RocksDB", "storeOptionsInstance", (me, call) -> {
             me.instance.databases.add(call[0]);
@@ -31,9 +36,12 @@ final class KafkaClients {
         patches.instead("org.slf4j.LoggerFactory", "getLogger\\(Ljava/lang/String;", call -> {
             Class<?> factory = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE)
                     .walk(frames -> frames.map(StackWalker.StackFrame::getDeclaringClass)
-                            .filter(type -> type.getClassLoader() != null).findFirst().get());
+                            .filter(type -> type.getClassLoader() != null)
+                            .findFirst()
+                            .get());
             return ClassPath.isShared(factory.getClassLoader())
-                    ? silentLogger(factory) : Adapter.call("logger", call);
+                    ? silentLogger(factory)
+                    : Adapter.call("logger", call);
         });
         patches.before("org.slf4j.helpers.NOPLogger", "error\\(Ljava/lang/String;", call -> {
             if (ClassPath.isShared(call[0].getClass().getClassLoader())) {
@@ -53,7 +61,8 @@ final class KafkaClients {
 
     private static void printError(Object[] call) {
         String text = (String) call[1];
-        Stream<Object> given = Stream.of(call).skip(2)
+        Stream<Object> given = Stream.of(call)
+                .skip(2)
                 .flatMap(one -> one instanceof Object[] all ? Stream.of(all) : Stream.of(one));
         for (Object argument : given.toList()) {
             int at = text.indexOf("{}");

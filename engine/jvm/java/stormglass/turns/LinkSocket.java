@@ -19,8 +19,18 @@ final class LinkSocket extends SocketImpl {
     private static final int LOCAL_PORT = 50_000;
 
     private final Map<Integer, Object> options = new HashMap<>(Map.of(
-            SO_BINDADDR, InetAddress.getLoopbackAddress(), SO_TIMEOUT, 0, SO_LINGER, -1,
-            SO_RCVBUF, 1 << 16, SO_SNDBUF, 1 << 16, IP_TOS, 0));
+            SO_BINDADDR,
+            InetAddress.getLoopbackAddress(),
+            SO_TIMEOUT,
+            0,
+            SO_LINGER,
+            -1,
+            SO_RCVBUF,
+            1 << 16,
+            SO_SNDBUF,
+            1 << 16,
+            IP_TOS,
+            0));
     private boolean isClosed;
     /** Null until it is connected. */
     Link link;

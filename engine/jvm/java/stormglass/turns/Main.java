@@ -93,17 +93,21 @@ public final class Main {
     /** Restores what instances share with the JVM. */
     private void begin(long seed, long epoch) {
         Thread.setDefaultUncaughtExceptionHandler(null);
-        PrintStream console = new PrintStream(new OutputStream() {
-            @Override
-            public void write(int letter) {
-                if (Turns.current() != null) {
-                    Turns.current().instance.print(letter);
-                }
-            }
-        }, true, StandardCharsets.UTF_8) {
-            @Override
-            public void close() {}
-        };
+        PrintStream console =
+                new PrintStream(
+                        new OutputStream() {
+                            @Override
+                            public void write(int letter) {
+                                if (Turns.current() != null) {
+                                    Turns.current().instance.print(letter);
+                                }
+                            }
+                        },
+                        true,
+                        StandardCharsets.UTF_8) {
+                    @Override
+                    public void close() {}
+                };
         System.setOut(console);
         System.setErr(console);
         // As on a terminal at which nobody types.

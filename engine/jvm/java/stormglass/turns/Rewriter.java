@@ -22,14 +22,19 @@ final class Rewriter implements ClassFileTransformer {
     private static final String OF_OBJECT = "(Ljava/lang/Object;)V";
     private static final String IDENTITY = "stormglass$identity";
     private static final Set<String> STATIC_CALLS = Set.of(
-            "java/lang/System.nanoTime", "java/lang/System.currentTimeMillis",
-            THREAD + ".sleep", THREAD + ".holdsLock");
+            "java/lang/System.nanoTime",
+            "java/lang/System.currentTimeMillis",
+            THREAD + ".sleep",
+            THREAD + ".holdsLock");
     private static final Set<String> MONITOR_CALLS =
             Set.of("wait()V", "wait(J)V", "wait(JI)V", "notify()V", "notifyAll()V");
     /** Classes of the JDK outside of `java.util.concurrent` that read the clock or wait. */
     private static final Set<String> OF_JDK = Set.of(
-            THREAD, "java/lang/ThreadBuilders$BoundVirtualThread", "java/util/Date",
-            "java/util/GregorianCalendar", "java/time/Clock$SystemClock",
+            THREAD,
+            "java/lang/ThreadBuilders$BoundVirtualThread",
+            "java/util/Date",
+            "java/util/GregorianCalendar",
+            "java/time/Clock$SystemClock",
             "java/time/Clock$SystemInstantSource");
 
     /** Each instance loads the same classes again. */
@@ -119,7 +124,8 @@ final class Rewriter implements ClassFileTransformer {
     private static MethodInsnNode replacement(
             ClassNode type, MethodInsnNode call, boolean isOfJdk) {
         // A subclass calls the static methods of `Thread` under its own name.
-        boolean isInherited = call.getOpcode() == INVOKESTATIC && call.owner.endsWith(type.name)
+        boolean isInherited = call.getOpcode() == INVOKESTATIC
+                && call.owner.endsWith(type.name)
                 && type.superName.endsWith("Thread")
                 && type.methods.stream().noneMatch(own -> own.name.equals(call.name));
         String owner = isInherited ? THREAD : call.owner;
@@ -155,7 +161,8 @@ final class Rewriter implements ClassFileTransformer {
             while (first.getOpcode() < 0) {
                 first = first.getNext();
             }
-            if (!(first instanceof MethodInsnNode call && call.owner.equals(HOOKS)
+            if (!(first instanceof MethodInsnNode call
+                    && call.owner.equals(HOOKS)
                     && call.name.equals("caught"))) {
                 all.insertBefore(first, hook("caught", "()V"));
             }
@@ -166,16 +173,21 @@ final class Rewriter implements ClassFileTransformer {
         method.access &= ~ACC_SYNCHRONIZED;
         // Old class files have no constants of classes.
         Object ofClass = (type.version & 0xffff) < V1_5 ? type.name : Type.getObjectType(type.name);
-        Supplier<AbstractInsnNode> monitor = () ->
-                (method.access & ACC_STATIC) != 0 ? new LdcInsnNode(ofClass) : self();
-        enclose(type, method, list(monitor.get(), hook("lock", OF_OBJECT)),
+        Supplier<AbstractInsnNode> monitor =
+                () -> (method.access & ACC_STATIC) != 0 ? new LdcInsnNode(ofClass) : self();
+        enclose(
+                type,
+                method,
+                list(monitor.get(), hook("lock", OF_OBJECT)),
                 () -> list(monitor.get(), hook("unlock", OF_OBJECT)));
     }
 
     /** A shared class is initialised in the first run only, and its counters outlive a run. */
     private static void runOnce(ClassNode type, MethodNode method, boolean isOfJdk) {
         for (AbstractInsnNode step : method.instructions.toArray()) {
-            if (!isOfJdk && step instanceof FieldInsnNode field && step.getOpcode() == PUTSTATIC
+            if (!isOfJdk
+                    && step instanceof FieldInsnNode field
+                    && step.getOpcode() == PUTSTATIC
                     && field.desc.startsWith("Ljava/util/concurrent/atomic/")) {
                 InsnList note = list(new InsnNode(DUP), hook("counter", OF_OBJECT));
                 method.instructions.insertBefore(step, note);
@@ -197,8 +209,10 @@ final class Rewriter implements ClassFileTransformer {
         before.add(start);
         method.instructions.insert(before);
         int locals = (method.access & ACC_STATIC) != 0 ? 0 : 1;
-        method.instructions.add(list(handler, new FrameNode(
-                F_NEW, locals, new Object[] {type.name}, 1, new Object[] {"java/lang/Throwable"})));
+        method.instructions.add(list(
+                handler, new FrameNode(F_NEW, locals, new Object[] {type.name}, 1, new Object[] {
+                    "java/lang/Throwable"
+                })));
         method.instructions.add(after.get());
         method.instructions.add(new InsnNode(ATHROW));
         method.tryCatchBlocks.add(new TryCatchBlockNode(start, handler, handler, null));
@@ -217,10 +231,15 @@ final class Rewriter implements ClassFileTransformer {
         type.fields.add(new FieldNode(hidden, IDENTITY, "I", null, null));
         MethodNode method =
                 new MethodNode(ACC_PUBLIC | ACC_SYNTHETIC, "hashCode", "()I", null, null);
-        method.instructions = list(self(), self(), self(),
+        method.instructions = list(
+                self(),
+                self(),
+                self(),
                 new FieldInsnNode(GETFIELD, type.name, IDENTITY, "I"),
-                hook("identity", "(Ljava/lang/Object;I)I"), new InsnNode(DUP_X1),
-                new FieldInsnNode(PUTFIELD, type.name, IDENTITY, "I"), new InsnNode(IRETURN));
+                hook("identity", "(Ljava/lang/Object;I)I"),
+                new InsnNode(DUP_X1),
+                new FieldInsnNode(PUTFIELD, type.name, IDENTITY, "I"),
+                new InsnNode(IRETURN));
         type.methods.add(method);
     }
 

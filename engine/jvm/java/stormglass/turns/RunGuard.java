@@ -39,7 +39,9 @@ final class RunGuard extends AccessGuard {
         return Stream.of(thread.getStackTrace())
                 .filter(frame -> frame.getModuleName() == null)
                 .filter(frame -> !frame.getClassName().startsWith("stormglass."))
-                .findFirst().map(frame -> " at " + frame).orElse("");
+                .findFirst()
+                .map(frame -> " at " + frame)
+                .orElse("");
     }
 
     private static Error forbid(String deed, String rule) {
@@ -48,7 +50,8 @@ final class RunGuard extends AccessGuard {
 
     @Override
     protected void checkAddress(String deed, InetSocketAddress target) {
-        throw forbid(deed + " " + target.getHostString() + ":" + target.getPort(),
+        throw forbid(
+                deed + " " + target.getHostString() + ":" + target.getPort(),
                 "only TCP with `Socket` and `SocketChannel` is simulated: use --program");
     }
 
@@ -69,8 +72,10 @@ final class RunGuard extends AccessGuard {
 
     @Override
     protected Object locate(Object name) {
-        if (Turns.current() == null || isLooking || name.toString().startsWith("/")
-                && !name.toString().startsWith(ROOT.toString())) {
+        if (Turns.current() == null
+                || isLooking
+                || name.toString().startsWith("/")
+                        && !name.toString().startsWith(ROOT.toString())) {
             return name;
         }
         isLooking = true;
@@ -80,7 +85,8 @@ final class RunGuard extends AccessGuard {
             if (own.toFile().exists() || !users.isFile()) {
                 return name;
             }
-            return name instanceof Path ? users.toPath()
+            return name instanceof Path
+                    ? users.toPath()
                     : name instanceof File ? users : "" + users;
         } catch (IllegalArgumentException noPath) {
             return name;
@@ -96,11 +102,13 @@ final class RunGuard extends AccessGuard {
         }
         Path path = ROOT.resolve(name.toString()).normalize();
         if (allowed.stream().noneMatch(path::startsWith)) {
-            throw forbid(deed.name().toLowerCase(Locale.ROOT) + " " + name,
+            throw forbid(
+                    deed.name().toLowerCase(Locale.ROOT) + " " + name,
                     "a run writes only in its own folder: give it a relative path, or allow it "
                             + "with `--allow-access " + path.getParent() + "`");
         }
-        if (path.getParent() != null && path.getParent().startsWith(ROOT)
+        if (path.getParent() != null
+                && path.getParent().startsWith(ROOT)
                 && Files.isDirectory(usersFolder.resolve(ROOT.relativize(path.getParent())))) {
             path.getParent().toFile().mkdirs();
         }

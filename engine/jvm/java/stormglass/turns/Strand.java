@@ -12,15 +12,18 @@ final class Strand {
     final List<Object> monitors = new ArrayList<>();
     /** Virtual time from which it is ready. */
     long wakeAt;
+
     Object awaited;
     /** A real monitor that it holds, and gives up while it waits. */
     volatile Object released;
+
     boolean hasPermit;
     boolean isInterrupted;
     /** Number of times that it has read the clock since it last waited. */
     int readings;
     /** Depth of work that a JVM does only once, and that therefore must not affect the run. */
     int onceDepth;
+
     private long chance;
 
     Strand(Thread thread, Instance instance, long seed) {

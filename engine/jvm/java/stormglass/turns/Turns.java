@@ -27,9 +27,11 @@ final class Turns {
 
     /** It gets the turn only if no other strand is ready. */
     private static Strand host;
+
     private static volatile Strand running;
     /** A thread that has ended its last turn, and may still be alive. */
     private static Thread ending;
+
     static long now;
     /** Number of turns and commands in this JVM, for the watchdog. */
     static volatile long count;
@@ -44,7 +46,8 @@ final class Turns {
     static Strand current() {
         Strand strand = running;
         return strand != null && strand.thread == Thread.currentThread() && strand != host
-                ? strand : null;
+                ? strand
+                : null;
     }
 
     static Thread busyThread() {
@@ -138,7 +141,8 @@ final class Turns {
 
     /** Lets a new thread wait for its first turn, which it may have already. */
     static void enter() {
-        Strand me = UNBORN.isEmpty() ? null : UNBORN.remove(Thread.currentThread().getId());
+        Strand me =
+                UNBORN.isEmpty() ? null : UNBORN.remove(Thread.currentThread().getId());
         if (me != null) {
             awaitTurn(me);
         }

@@ -52,10 +52,16 @@ public class OrderCounts {
     public static void main(String[] arguments) throws Exception {
         var environment = StreamExecutionEnvironment.getExecutionEnvironment();
         environment.enableCheckpointing(1000);
-        environment.fromSource(orders(), WatermarkStrategy.noWatermarks(), "orders").uid("orders")
+        environment
+                .fromSource(orders(), WatermarkStrategy.noWatermarks(), "orders")
+                .uid("orders")
                 .keyBy(order -> order.customer)
-                .map(new CountOrders()).name("count").uid("count")
-                .sinkTo(counts()).name("counts").uid("counts");
+                .map(new CountOrders())
+                .name("count")
+                .uid("count")
+                .sinkTo(counts())
+                .name("counts")
+                .uid("counts");
         environment.execute("order-counts");
     }
 

@@ -18,7 +18,9 @@ public class OrderTotals {
         StreamsBuilder builder = new StreamsBuilder();
         builder.stream("orders", Consumed.with(Serdes.String(), Serdes.String()))
                 .groupByKey()
-                .aggregate(() -> 0L, (customer, amount, total) -> total + Long.parseLong(amount),
+                .aggregate(
+                        () -> 0L,
+                        (customer, amount, total) -> total + Long.parseLong(amount),
                         totals.withValueSerde(Serdes.Long()))
                 .toStream()
                 .to("totals", Produced.with(Serdes.String(), Serdes.Long()));

@@ -9,9 +9,15 @@ import org.junit.jupiter.api.Test;
 class FaultsIT {
     @Test
     void noWordIsLost() throws Exception {
-        Process process = new ProcessBuilder(System.getProperty("stormglass", "stormglass"),
-                "campaign", "target/topology.jar", "--storm=target/storm",
-                "--input=sentences=lines.txt", "--seeds=20").redirectErrorStream(true).start();
+        Process process = new ProcessBuilder(
+                        System.getProperty("stormglass", "stormglass"),
+                        "campaign",
+                        "target/topology.jar",
+                        "--storm=target/storm",
+                        "--input=sentences=lines.txt",
+                        "--seeds=20")
+                .redirectErrorStream(true)
+                .start();
         String report = new String(process.getInputStream().readAllBytes(), UTF_8);
         assertEquals(0, process.waitFor(), "\n" + report);
     }

@@ -40,7 +40,9 @@ public class TransactionalState {
     public List<String> list(String path) {
         String folder = path.isEmpty() ? root : root + path + "/";
         return Hub.scan(folder).keySet().stream()
-                .map(key -> key.substring(folder.length()).split("/")[0]).distinct().toList();
+                .map(key -> key.substring(folder.length()).split("/")[0])
+                .distinct()
+                .toList();
     }
 
     public void close() {}
