@@ -9,6 +9,7 @@ mod job_graphs;
 pub(crate) mod mistakes;
 pub(crate) mod no_checkpoints;
 pub(crate) mod pace;
+#[cfg(feature = "tree-sitter")]
 pub(crate) mod programs;
 mod projects;
 pub(crate) mod review;

@@ -120,9 +120,11 @@ fn a_job_is_imported_without_its_secrets() {
 fn a_cluster_that_is_slow_gone_or_wrong_is_an_error() {
     let folder = Folder::new("import-refused");
     let always = |status, body: &'static str| serve(move |_| Some((status, body.into())));
+    let https_error = if cfg!(feature = "tls") { "the request failed" } else { "--features tls" };
     for (address, expected) in [
         (serve(|_| None) + " --timeout 200ms", "no answer in time"),
         (format!("http://me:{SECRET}@127.0.0.1:1"), "the request failed"),
+        (format!("https://me:{SECRET}@127.0.0.1:1"), https_error),
         ("localhost:8081".into(), "neither a file nor an address"),
         (always(200, "<html>"), "not JSON"),
         (always(200, "[1]"), "not the REST API of Flink"),

@@ -137,20 +137,3 @@ for statement in open(argv[1]).read().split(';'):
     let folder = project("launcher", &[("sql/job.sql", &job), ("bin/start.py", launcher)]);
     shows(&folder, "check . --seeds 40", 1, &["hazard: ttl in counts", "bin/start.py:5"]);
 }
-
-#[test]
-fn a_deployment_gives_its_release_settings_and_scripts() {
-    let compose = "services:\n  jobmanager:\n    image: flink:1.18.1\n    environment:
-      - |\n        FLINK_PROPERTIES=\n        table.exec.state.ttl: 1 h\n";
-    let shell = format!("sql-client.sh <<'EOF'\n{CLICKS}{COUNTS}{COUNT}\nEOF\n");
-    let application = "parallelism.default: 9\nname: a\nport: 1\n";
-    let files = [("compose.yaml", compose), ("submit.sh", &shell), ("app.yaml", application)];
-    let folder = project("deployment", &files);
-    let said = ["1.18 (compose.yaml:3); the rules of 1.20 apply", "state.ttl = 1 h"];
-    assert!(!shows(&folder, "run . -v", 0, &said).contains("app.yaml"));
-    folder.write("submit.sh", &shell.replace("BY page", "BY page ON CONFLICT DO DEDUPLICATE"));
-    shows(&folder, "run .", 64, &["submit.sh:", "1.20 has no ON CONFLICT"]);
-    folder.write("submit.sh", &shell);
-    folder.write("start.sh", "flink run -Dtable.exec.state.ttl=2h job.jar");
-    shows(&folder, "run .", 2, &["start.sh:1 has SQL or settings"]);
-}

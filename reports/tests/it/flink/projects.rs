@@ -129,6 +129,19 @@ fn a_misspelt_file_is_not_taken_for_that_of_another_database() {
     }
 }
 
+#[cfg(not(feature = "tree-sitter"))]
+#[test]
+fn a_build_without_parsers_names_the_feature_for_a_program_with_sql() {
+    let files = [
+        ("job.sql", &*format!("{CLICKS}{COUNTS}{COUNT}")),
+        ("start.py", "import pyflink\nenv.execute_sql('SELECT 1')"),
+    ];
+    let folder = project("no-parsers", &files);
+    shows(&folder, "run .", 64, &["start.py", "`--features tree-sitter`"]);
+    shows(&folder, "run . --exclude start.py", 0, &[]);
+}
+
+#[cfg(feature = "tree-sitter")]
 #[test]
 fn a_program_with_sql_keeps_the_job_from_being_judged_until_it_is_excluded() {
     let launcher = "import org.apache.flink.table.api.*;\nenv.getConfig().set(key, \"2 min\");";
@@ -142,6 +155,23 @@ fn a_program_with_sql_keeps_the_job_from_being_judged_until_it_is_excluded() {
         shows(&folder, command, 2, &["`--exclude src/Launcher.java`"]);
     }
     assert!(!shows(&folder, "run . --exclude src/Launcher.java", 0, &[]).contains("other.py"));
+}
+
+#[test]
+fn a_deployment_gives_its_release_settings_and_scripts() {
+    let compose = "services:\n  jobmanager:\n    image: flink:1.18.1\n    environment:
+      - |\n        FLINK_PROPERTIES=\n        table.exec.state.ttl: 1 h\n";
+    let shell = format!("sql-client.sh <<'EOF'\n{CLICKS}{COUNTS}{COUNT}\nEOF\n");
+    let application = "parallelism.default: 9\nname: a\nport: 1\n";
+    let files = [("compose.yaml", compose), ("submit.sh", &shell), ("app.yaml", application)];
+    let folder = project("deployment", &files);
+    let said = ["1.18 (compose.yaml:3); the rules of 1.20 apply", "state.ttl = 1 h"];
+    assert!(!shows(&folder, "run . -v", 0, &said).contains("app.yaml"));
+    folder.write("submit.sh", &shell.replace("BY page", "BY page ON CONFLICT DO DEDUPLICATE"));
+    shows(&folder, "run .", 64, &["submit.sh:", "1.20 has no ON CONFLICT"]);
+    folder.write("submit.sh", &shell);
+    folder.write("start.sh", "flink run -Dtable.exec.state.ttl=2h job.jar");
+    shows(&folder, "run .", 2, &["start.sh:1 has SQL or settings"]);
 }
 
 #[test]
