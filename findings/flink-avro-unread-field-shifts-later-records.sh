@@ -14,14 +14,14 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 pip install --quiet --no-deps --target flink apache-flink-libraries==2.3.0
-jackson=com/fasterxml/jackson/core
-for jar in org/apache/flink/flink-avro/2.3.0/flink-avro-2.3.0 \
-  org/apache/avro/avro/1.11.4/avro-1.11.4 \
-  $jackson/jackson-core/2.18.2/jackson-core-2.18.2 \
-  $jackson/jackson-databind/2.18.2/jackson-databind-2.18.2 \
-  $jackson/jackson-annotations/2.18.2/jackson-annotations-2.18.2; do
-  curl --fail --silent --show-error -O "https://repo.maven.apache.org/maven2/$jar.jar"
+for artifact in org.apache.flink:flink-avro:2.3.0 org.apache.avro:avro:1.11.4 \
+  com.fasterxml.jackson.core:jackson-{annotations,core,databind}:2.18.2; do
+  mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" -Dartifact="$artifact" \
+    org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy -DoutputDirectory=. >&2
 done
+[[ $(sha256sum *.jar | LC_ALL=C sort | sha256sum) == \
+  5be4f34979330384cd95d67f118a086d327ecaf655bb386e7bc0244c22d7f836* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
 
 cat > Orders.java <<'JAVA'
 import org.apache.avro.Schema;

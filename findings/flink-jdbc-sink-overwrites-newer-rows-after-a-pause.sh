@@ -23,12 +23,15 @@ trap 'kill -KILL $(jobs -p) 2>/dev/null || true
 cd "$folder"
 pip install --quiet --no-deps --target flink apache-flink-libraries==2.3.0
 micromamba create --quiet --yes -p "$folder/pg" -c conda-forge postgresql=18.6 >&2
-for jar in org/apache/flink/flink-connector-jdbc-{core,postgres}:4.1.0-2.2 \
-  org/postgresql/postgresql:42.7.7 io/openlineage/openlineage-{java,sql-java}:1.32.0; do
-  name=${jar##*/}
-  curl --fail --silent --show-error --output-dir flink/pyflink/lib \
-    -O "https://repo.maven.apache.org/maven2/${jar/://}/${name/:/-}.jar"
+for artifact in org.apache.flink:flink-connector-jdbc-{core,postgres}:4.1.0-2.2 \
+  org.postgresql:postgresql:42.7.7 io.openlineage:openlineage-{java,sql-java}:1.32.0; do
+  mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" -Dartifact="$artifact" \
+    org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy -DoutputDirectory=jars >&2
 done
+[[ $(sha256sum jars/*.jar | LC_ALL=C sort | sha256sum) == \
+  cad3762700964dbbb9080a77b81a79a10f78fa71d293a3d88e1c2f8fe6855eb0* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
+mv jars/*.jar flink/pyflink/lib
 
 export PGHOST=127.0.0.1 PGPORT=$((10000 + $$ % 10000)) PGUSER=postgres PGDATABASE=postgres
 mkdir db

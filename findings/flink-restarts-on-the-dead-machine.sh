@@ -34,6 +34,9 @@ cat > pom.xml <<'XML'
 XML
 mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" \
   org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=jars
+[[ $(sha256sum jars/*.jar | LC_ALL=C sort | sha256sum) == \
+  08f6351b4682ceedba06150e1c8b7100aabfd7c656951a60f31f277111735093* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
 
 cat > Job.java <<'JAVA'
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;

@@ -8,10 +8,14 @@ set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
-for jar in org/apache/storm/flux-core/2.8.4/flux-core-2.8.4 org/yaml/snakeyaml/2.2/snakeyaml-2.2 \
-  org/slf4j/slf4j-api/2.0.17/slf4j-api-2.0.17; do
-  curl --fail --silent --show-error -O "https://repo.maven.apache.org/maven2/$jar.jar"
+for artifact in org.apache.storm:flux-core:2.8.4 org.yaml:snakeyaml:2.2 \
+  org.slf4j:slf4j-api:2.0.17; do
+  mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" -Dartifact="$artifact" \
+    org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy -DoutputDirectory=. >&2
 done
+[[ $(sha256sum *.jar | LC_ALL=C sort | sha256sum) == \
+  3748a118932ebc18738dca58ace82bffed84d738ea2d2b263ba238e4a67a1013* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
 
 cat > topology.yaml <<'YAML'
 name: shop

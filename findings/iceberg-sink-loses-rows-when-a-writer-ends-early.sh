@@ -23,10 +23,12 @@ cd "$folder"
 pip install --quiet --no-deps --target flink apache-flink-libraries==2.1.1
 for artifact in org.apache.iceberg:iceberg-flink-runtime-2.1:1.12.0 \
   org.apache.hadoop:hadoop-client-{api,runtime}:3.4.1 commons-logging:commons-logging:1.2; do
-  MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn --quiet --batch-mode \
-    -Dmaven.repo.local="$folder/repository" dependency:copy -Dartifact="$artifact" \
-    -DoutputDirectory=lib >&2
+  mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" -Dartifact="$artifact" \
+    org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy -DoutputDirectory=lib >&2
 done
+[[ $(sha256sum lib/*.jar | LC_ALL=C sort | sha256sum) == \
+  91ecc3156e7b08e51cdcaeaed13a852b33f1001e3054cf448a03d4f6348f98f9* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
 
 mkdir input1 input2
 seq 1 10000 > input1/all

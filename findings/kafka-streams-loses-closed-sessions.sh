@@ -39,6 +39,9 @@ cat > pom.xml <<'XML'
 XML
 mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" \
   org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=jars
+[[ $(sha256sum jars/*.jar | LC_ALL=C sort | sha256sum) == \
+  85efef7f08183299712b65a2720814ad4bee0938c35f874d44a5b5cbc91ece2a* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
 
 cat > Sessions.java <<'JAVA'
 import static org.apache.kafka.common.serialization.Serdes.Long;

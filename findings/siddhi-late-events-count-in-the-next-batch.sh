@@ -55,6 +55,9 @@ $(dependencies)
 XML
 mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" \
   org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=jars
+[[ $(sha256sum jars/*.jar | LC_ALL=C sort | sha256sum) == \
+  1c3c17c7fffc87ed8e4a2f82e36aa657cda96ed54923f13d51d9037beec716b0* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
 
 cat > Late.java <<'JAVA'
 import io.siddhi.core.SiddhiManager;

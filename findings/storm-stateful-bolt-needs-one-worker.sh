@@ -9,12 +9,14 @@ set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
-for jar in org/apache/storm/storm-{client/2.8.3/storm-client,shaded-deps/2.8.3/storm-shaded-deps}-2.8.3 \
-  com/esotericsoftware/{kryo/5.6.2/kryo-5.6.2,minlog/1.3.1/minlog-1.3.1} \
-  com/esotericsoftware/reflectasm/1.11.9/reflectasm-1.11.9 org/objenesis/objenesis/3.4/objenesis-3.4 \
-  org/slf4j/slf4j-api/2.0.17/slf4j-api-2.0.17; do
-  curl --fail --silent --show-error -O "https://repo.maven.apache.org/maven2/$jar.jar"
+for artifact in org.apache.storm:storm-{client,shaded-deps}:2.8.3 org.objenesis:objenesis:3.4 \
+  com.esotericsoftware:{kryo:5.6.2,minlog:1.3.1,reflectasm:1.11.9} org.slf4j:slf4j-api:2.0.17; do
+  mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" -Dartifact="$artifact" \
+    org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy -DoutputDirectory=. >&2
 done
+[[ $(sha256sum *.jar | LC_ALL=C sort | sha256sum) == \
+  8e3f6ecfdf923fb633e151a8c32b8c8fcd20efefe38a3bac63bca46c22ed1292* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
 
 cat > Show.java <<'JAVA'
 import org.apache.storm.Config;

@@ -17,7 +17,11 @@ cat > pom.xml <<'XML'
   </dependency></dependencies>
 </project>
 XML
-mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib >&2
+mvn --quiet --batch-mode -Dmaven.repo.local="$folder/repository" \
+  org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy-dependencies -DoutputDirectory=lib >&2
+[[ $(sha256sum lib/*.jar | LC_ALL=C sort | sha256sum) == \
+  c51de5caa7214374082033fffc7246ce82c30ff9ac141dea6107a62d2f78e359* ]] ||
+  { echo "the checksum of the downloaded jars is wrong" >&2; exit 1; }
 
 cat > Show.java <<'JAVA'
 import java.util.*;
