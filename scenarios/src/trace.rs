@@ -33,7 +33,7 @@ use difference::StepDivergence;
 use fingerprints::OutputIndex;
 use gauges::GaugeSample;
 pub use step::{StepOutline, TracedStep};
-use stormglass_verdict::expectations::{TableDifference, WrongState};
+use stormglass_verdict::expectations::{WrongState, WrongTable};
 
 /// Maximum number of later results that a stored tuple is followed to, unless it is in a join.
 pub const MAX_LATER_RESULTS: usize = 3;
@@ -77,7 +77,7 @@ pub struct Trace {
     /// The first step that differs from the oracle's.
     pub divergence: Option<StepDivergence>,
     /// The tables of sinks that differ from their references.
-    pub tables: Vec<TableDifference>,
+    pub tables: Vec<WrongTable>,
     pub wrong_state: Option<WrongState>,
     pub gauges: Vec<GaugeSample>,
 }

@@ -7,6 +7,7 @@
 //! reader; effects outside of the run's folder.
 
 use stormglass_jvm::row_parts::Parts;
+use stormglass_runner::difference::AnomalyCounts;
 
 use crate::cluster::ClusterHost;
 use crate::graph::{ChainedOperator, JobGraph, JobSinkKind};
@@ -71,23 +72,17 @@ pub enum Diagnosis {
         chain: usize,
         rows: u64,
     },
-    Damage(LineDamage),
+    /// The files or the table of a sink have wrong rows. `mistake` is the report, unless the
+    /// guarantee or an allowance accepts them.
+    Damage {
+        sink: String,
+        counts: AnomalyCounts,
+        has_committer: bool,
+        mistake: Mistake,
+    },
     Mistake(Mistake),
     /// The reason why a difference is neither legal nor a mistake.
     Undecided(String),
-}
-
-/// The numbers of lines by which the files of a sink differ.
-#[derive(Clone, Debug)]
-pub struct LineDamage {
-    pub sink: String,
-    pub expected: u64,
-    pub missing: u64,
-    pub changed: u64,
-    pub repeated: u64,
-    pub has_committer: bool,
-    /// The report, unless the damage is accepted.
-    pub mistake: Mistake,
 }
 
 #[derive(Clone, Debug)]
@@ -241,7 +236,7 @@ fn compare(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFailure> {
         let of_output = sink.judge_output(session, &evidence)?;
         all.extend(of_output.into_iter().filter(|found| !(has_cause && is_cause(found))));
     }
-    if all.iter().any(|found| matches!(found, Diagnosis::Mistake(_) | Diagnosis::Damage(_))) {
+    if all.iter().any(|found| matches!(found, Diagnosis::Mistake(_) | Diagnosis::Damage { .. })) {
         session.verify()?;
     }
     Ok(all)
@@ -538,30 +533,36 @@ impl SinkComparison<'_> {
             let text = "its files depend on order or time, and equal those without a restore";
             return vec![self.remark(text.into())];
         }
-        let (lacking, foreign) = (right.without(&found).size(), found.foreign_to(&right));
+        let rows = found.compare(&right);
+        let (lacking, foreign) = (rows.missing.len() as u64, rows.unexpected.len() as u64);
         // Other lines, such as headers or batches, depend on the number of files and checkpoints.
         if !has_line_per_row && (lacking == 0 || foreign > 0) {
             return vec![undecided];
         }
         // A foreign line can be a lacking one in another form, as with the time of writing.
         let reworded = if is_verbatim { 0 } else { lacking.min(foreign) };
-        let (missing, repeated) = (lacking - reworded, found.without(&right).size() - reworded);
+        let (missing, repeated) = (lacking - reworded, rows.surplus().count() as u64 - reworded);
         let mut all = Vec::from_iter((reworded > 0).then_some(undecided));
         if missing + repeated > 0 {
+            let counts =
+                AnomalyCounts { expected: right.size() as u64, missing, changed: 0, repeated };
             let cause = self.cause_of_damage(missing > 0).into();
-            let (difference, rows) = found.difference_from(&right);
-            let effect = format!("Lines in its files: {difference}");
-            all.push(Diagnosis::Damage(LineDamage {
-                sink: self.name().into(),
-                expected: right.size() as u64,
-                missing: missing as u64,
-                changed: 0,
-                repeated: repeated as u64,
-                has_committer: self.kind() == JobSinkKind::Committing,
-                mistake: Mistake { rows, ..self.graph.mistake(self.operator(), cause, effect) },
-            }));
+            all.push(self.damage(counts, self.wrong_output(cause, &found, &right)));
         }
         all
+    }
+
+    /// Returns the report on a sink whose table or files have other rows than the `right` ones.
+    fn wrong_output(&self, cause: String, found: &Bag, right: &Bag) -> Mistake {
+        let output = if self.has_table() { "Rows in its table" } else { "Lines in its files" };
+        let (difference, rows) = found.difference_from(right);
+        let effect = format!("{output}: {difference}");
+        Mistake { rows, ..self.graph.mistake(self.operator(), cause, effect) }
+    }
+
+    fn damage(&self, counts: AnomalyCounts, mistake: Mistake) -> Diagnosis {
+        let has_committer = self.kind() == JobSinkKind::Committing;
+        Diagnosis::Damage { sink: self.name().into(), counts, has_committer, mistake }
     }
 
     fn lines_of_twin(&self, evidence: &Evidence<'_>) -> Option<Bag> {

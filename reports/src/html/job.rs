@@ -20,7 +20,7 @@ use stormglass_studies::failure::explain::lives::{
     LifeEvent, LifeFinder, Lives, behind_change, is_about_data, wrong_tables,
 };
 use stormglass_studies::lineage::DropReason;
-use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::expectations::WrongTable;
 use stormglass_verdict::finding::Violation;
 
 use super::document::{Section, TableCell, TableRow};
@@ -235,10 +235,11 @@ impl<'a> RowTables<'a> {
         sections
     }
 
-    fn wrong_rows(&mut self, table: &TableDifference) -> Option<Section> {
+    fn wrong_rows(&mut self, table: &WrongTable) -> Option<Section> {
         let name = self.report.topology.component(table.component).name.as_str();
         let sink = self.report.outcome.rows.iter().find(|rows| rows.sink == name)?;
-        let pairs = paired([&table.missing[..], &table.surplus[..]], &[], Vec::as_slice);
+        let surplus = Vec::from_iter(table.rows.surplus().cloned());
+        let pairs = paired([&table.rows.missing, &surplus], &[], Vec::as_slice);
         let mut rows = Vec::new();
         for [expected, actual] in pairs.iter().take(MAX_LISTED) {
             let sides = [

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use stormglass_api::value::Value;
 use stormglass_format::json::parse_with_nulls;
 use stormglass_format::scenario::ScenarioScript;
+use stormglass_runner::difference::{count_rows, subtract};
 
 use crate::page::printable;
 use crate::text::script::{binary_value, columns_and_key};
@@ -69,11 +70,8 @@ pub(crate) fn cells(row: &[Value]) -> Vec<String> {
 
 /// Returns the lines with surplus (above 0) or missing copies, in the order of their appearance.
 pub(crate) fn surplus_lines<'a>(expected: &[&'a str], actual: &[&'a str]) -> Vec<(&'a str, i64)> {
-    let mut surplus = BTreeMap::<&str, i64>::new();
-    expected.iter().for_each(|line| *surplus.entry(*line).or_default() -= 1);
-    actual.iter().for_each(|line| *surplus.entry(*line).or_default() += 1);
-    surplus.retain(|_, copies| *copies != 0);
-    expected.iter().chain(actual).filter_map(|line| surplus.remove_entry(line)).collect()
+    let mut surplus = subtract(&count_rows(actual), &count_rows(expected));
+    expected.iter().chain(actual).filter_map(|line| Some((*line, surplus.remove(&line)?))).collect()
 }
 
 /// Cuts two texts to the surroundings of their first difference.

@@ -7,6 +7,7 @@ use stormglass_api::value::Value;
 use stormglass_cluster::observation::RegisterOp;
 use stormglass_cluster::observation::fact::Fact;
 use stormglass_flink_rules::HazardKind;
+use stormglass_runner::difference::with_copies;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::expectations::WrongState;
 use stormglass_verdict::finding::{Finding, MessageTemplate, RegisterCall};
@@ -183,9 +184,9 @@ impl Names<'_> {
         };
         let [mut wrong, mut repeated] = [Wording::Expectation, Wording::Repetition]
             .map(|wording| TableDiff::of_texts(self.script, &sink.0, wording));
-        rows.unexpected.iter().for_each(|(row, copies)| wrong.add_text(row, *copies as i64));
-        rows.missing.iter().for_each(|(row, copies)| wrong.add_text(row, -(*copies as i64)));
-        rows.repeated.iter().for_each(|(row, copies)| repeated.add_text(row, *copies as i64));
+        with_copies(&rows.unexpected).for_each(|(row, copies)| wrong.add_text(row, copies));
+        with_copies(&rows.missing).for_each(|(row, copies)| wrong.add_text(row, -copies));
+        with_copies(&rows.repeated).for_each(|(row, copies)| repeated.add_text(row, copies));
         [wrong, repeated].iter().flat_map(|diff| diff.lines(MAX_LISTED_ROWS)).collect()
     }
 

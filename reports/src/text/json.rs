@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use stormglass_format::scenario::Scenario;
+use stormglass_runner::difference::with_copies;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_verdict::checks::{CheckFacts, Warning};
 use stormglass_verdict::finding::{Finding, Violation, Witness};
@@ -105,9 +106,11 @@ pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
         "events": events,
     });
     if let Finding::RowsDiffer { difference, .. } = &violation.finding {
-        let rows = |list: &[(String, u64)]| -> Value {
+        let rows = |list: &[String]| -> Value {
             let row = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
-            list.iter().map(|(text, times)| json!({ "row": row(text), "times": times })).collect()
+            with_copies(list)
+                .map(|(text, times)| json!({ "row": row(text), "times": times }))
+                .collect()
         };
         value["missing"] = rows(&difference.missing);
         value["unexpected"] = rows(&difference.unexpected);

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_inputs::rows::{PublishedRow, RowDifference, RowField};
+use stormglass_inputs::rows::{PublishedRow, RowField};
+use stormglass_runner::difference::RowDifference;
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, SinkRows};
 use stormglass_sim::time::Instant;
 
@@ -232,11 +233,12 @@ pub fn unmatched_note(rows: &SinkRows) -> String {
 }
 
 /// Summarises a difference: `2 rows missing, 1 row unexpected`.
-pub fn summarise_difference(difference: &RowDifference) -> String {
+pub fn summarise_difference(difference: &RowDifference<String>) -> String {
     let RowDifference { missing, unexpected, repeated } = difference;
     let groups = [("missing", missing), ("unexpected", unexpected), ("repeated", repeated)];
-    let numbers = groups.iter().filter(|(_, rows)| !rows.is_empty()).map(|(label, rows)| {
-        format!("{} {label}", plural(rows.iter().map(|(_, times)| times).sum(), "row"))
-    });
+    let numbers = groups
+        .iter()
+        .filter(|(_, rows)| !rows.is_empty())
+        .map(|(label, rows)| format!("{} {label}", plural(rows.len() as u64, "row")));
     Vec::from_iter(numbers).join(", ")
 }

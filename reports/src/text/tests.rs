@@ -372,9 +372,9 @@ fn every_finding_has_its_sentence() {
         F::RowsDiffer {
             sink: Name("publish".to_string()),
             file: Name("counts.jsonl".to_string()),
-            difference: stormglass_inputs::rows::RowDifference {
-                missing: vec![("{\"count\":2}".to_string(), 2)],
-                unexpected: vec![("{\"count\":3}".to_string(), 1)],
+            difference: stormglass_runner::difference::RowDifference {
+                missing: vec!["{\"count\":2}".to_string(); 2],
+                unexpected: vec!["{\"count\":3}".to_string()],
                 repeated: Vec::new(),
             },
         },

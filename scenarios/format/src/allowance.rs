@@ -2,7 +2,7 @@
 
 use stormglass_sim::units::{Names, Share, Text as _};
 
-use crate::scenario::Scenario;
+use crate::scenario::Guarantee;
 
 /// A rule by which data is lost, altered or repeated. The guide shows the comments.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
@@ -41,6 +41,18 @@ pub enum FateRule {
 }
 
 impl FateRule {
+    /// The rules for a sink that is compared with a fault-free run.
+    pub const OF_ROWS: [FateRule; 3] = [Self::MissingRows, Self::ChangedRows, Self::RepeatedRows];
+
+    /// Whether a delivery guarantee permits the rows of this rule. None permits a changed row.
+    pub fn is_permitted_by(self, guarantee: Guarantee) -> bool {
+        match guarantee {
+            Guarantee::ExactlyOnce => false,
+            Guarantee::AtLeastOnce => self == Self::RepeatedRows,
+            Guarantee::AtMostOnce => self == Self::MissingRows,
+        }
+    }
+
     /// Whether the input and the job alone determine the count, whatever happens in a run.
     pub const fn follows_from_input(self) -> bool {
         matches!(self, Self::ParseErrors | Self::StuckWatermark | Self::WrappedSums | Self::NotNull)
@@ -92,12 +104,10 @@ impl<'a> Allowance<'a> {
             Some(count) => count.parse().ok(),
         }
     }
-}
 
-impl Scenario {
-    /// Returns the last entry for a rule with this place, or without one.
-    pub fn allowance(&self, rule: FateRule, place: Option<&str>) -> Option<Allowance<'_>> {
-        let mut all = self.allow_hazards.iter().filter_map(|entry| Allowance::parse(entry));
+    /// Returns the last of the `entries` for a rule with this place, or without one.
+    pub fn find(entries: &'a [String], rule: FateRule, place: Option<&str>) -> Option<Self> {
+        let mut all = entries.iter().filter_map(|entry| Allowance::parse(entry));
         all.rfind(|allowance| allowance.rule == rule && allowance.place == place)
     }
 }

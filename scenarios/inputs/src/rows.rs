@@ -15,6 +15,7 @@ use stormglass_api::value::Value;
 use stormglass_format::json;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_runner::difference::RowDifference;
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode, suggest};
 use stormglass_sim::time::Instant;
 use stormglass_sql_plan::{SqlType, parse_type};
@@ -268,17 +269,6 @@ pub struct ExpectedRows {
     has_bare_values: bool,
 }
 
-/// The difference between a table and the expected one. Rows are JSON objects, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RowDifference {
-    /// Expected rows that the table lacks, with the number of missing copies.
-    pub missing: Vec<(String, u64)>,
-    /// Unexpected rows of the table, with their counts.
-    pub unexpected: Vec<(String, u64)>,
-    /// Expected rows that occur too often, with the number of extra copies.
-    pub repeated: Vec<(String, u64)>,
-}
-
 impl ExpectedRows {
     /// Reads the files of expected rows that a scenario names.
     ///
@@ -331,8 +321,8 @@ impl ExpectedRows {
     }
 
     /// Compares the expected rows with a table, given as a count per row. A row that was retracted
-    /// more often than added is unexpected.
-    pub fn compare(&self, table: &BTreeMap<PublishedRow, i64>) -> RowDifference {
+    /// more often than added is unexpected. The rows of the result are JSON objects, in order.
+    pub fn compare(&self, table: &BTreeMap<PublishedRow, i64>) -> RowDifference<String> {
         let mut found: BTreeMap<NormalizedRow, (&PublishedRow, i64)> = BTreeMap::new();
         for (row, times) in table {
             let normalized = match row.get("value").filter(|_| self.has_bare_values) {
@@ -347,15 +337,11 @@ impl ExpectedRows {
         let mut difference = RowDifference::default();
         for (row, (written, expected)) in &self.rows {
             let times = found.remove(row).map_or(0, |(_, times)| times);
-            let entry = (written.clone(), times.abs_diff(*expected));
-            match times.cmp(expected) {
-                std::cmp::Ordering::Less => difference.missing.push(entry),
-                std::cmp::Ordering::Greater => difference.repeated.push(entry),
-                std::cmp::Ordering::Equal => {}
-            }
+            difference.add(written.clone(), *expected, times);
         }
-        let others = found.into_values().filter(|(_, times)| *times != 0);
-        difference.unexpected = others.map(|(row, n)| (row.json(), n.unsigned_abs())).collect();
+        for (row, times) in found.into_values() {
+            difference.add(row.json(), 0, times.abs());
+        }
         difference
     }
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use stormglass_kafka_wire::events::BrokerEvent;
+use stormglass_runner::difference::RowDifference;
 use stormglass_runner::fault::FaultKind;
 
 use crate::outcome::{ProgramEvent, ProgramOutcome};
 use crate::quiet::CHANGELOG;
 use crate::reference::SinkRule;
-use crate::rows::Difference;
+use crate::rows::{Row, has_lower_value};
 use crate::storm::mistake::{Mistake, MistakeKind};
 use crate::storm::trace::Trace;
 
@@ -90,7 +91,7 @@ impl Cause {
 
     /// Returns the cause of a difference in a sink. `calm` is the run without faults.
     pub(crate) fn of_difference(
-        difference: &Difference,
+        difference: &RowDifference<Row>,
         rule: &SinkRule,
         run: &ProgramOutcome,
         calm: &ProgramOutcome,
@@ -118,7 +119,7 @@ impl Cause {
         let loses_answers = |(index, _): (usize, _)| {
             matches!(run.plan.faults[index].kind, FaultKind::Reset | FaultKind::Partition)
         };
-        let is_undercount = rule.only_grows && difference.has_lower_value(&rule.left_out);
+        let is_undercount = rule.only_grows && has_lower_value(difference, &rule.left_out);
         if !difference.missing.is_empty() && has_skipped {
             Cause::OffsetReset
         } else if let Some(trace) = &run.trace {

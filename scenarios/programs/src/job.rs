@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+pub use stormglass_cluster::cluster::Guarantee;
+use stormglass_format::allowance::{Allowance, FateRule};
 use stormglass_sim::settings::check_range;
 use stormglass_sim::time::Span;
 
@@ -32,14 +34,6 @@ pub enum Executable {
     Command { line: String, port: Option<u16> },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Guarantee {
-    AtMostOnce,
-    AtLeastOnce,
-    ExactlyOnce,
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct InputTopic {
@@ -65,6 +59,9 @@ pub struct ProgramJob {
     pub partitions: u32,
     /// `None` to take it from the requests: exactly once for a sink with transactions.
     pub guarantee: Option<Guarantee>,
+    /// The entries of `--allow`, each `RULE[:SINK][=COUNT|SHARE]`. See [`check_allowance`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowed: Vec<String>,
     /// The sinks whose shape the user has stated.
     pub shapes: BTreeMap<String, Shape>,
     /// Sinks, and parts of rows, that are not compared.
@@ -102,16 +99,40 @@ pub struct Timing {
     pub patience: Span,
 }
 
+/// Checks that an entry of `--allow` has a meaning for a Kafka application or a Storm jar.
+///
+/// # Errors
+/// If it names no rule of [`FateRule::OF_ROWS`], or its limit is neither a count nor a share.
+pub fn check_allowance(entry: &str) -> Result<(), String> {
+    match Allowance::parse(entry) {
+        Some(allowance) if FateRule::OF_ROWS.contains(&allowance.rule) => {
+            let help = "help: write =3 or =0.5%";
+            let error = || format!("the limit of `{entry}` is neither a count nor a share\n{help}");
+            allowance.maximum(0).map(drop).ok_or_else(error)
+        }
+        _ => Err(format!(
+            "`{entry}` cannot be allowed for a Kafka application or a Storm jar\nhelp: allow \
+             missing-rows, changed-rows or repeated-rows"
+        )),
+    }
+}
+
 impl ProgramJob {
-    /// Checks the numbers of a job, which a user may have edited in a case.
+    /// Checks the numbers and allowances of a job, which a user may have edited in a case.
     pub(crate) fn check(&self) -> Result<(), String> {
         const MAX_QUIET: Span = Span::hours(24);
+        self.allowed.iter().try_for_each(|entry| check_allowance(entry))?;
         // The last instance runs the `main` of a topology.
         check_range("instances", self.instances as u64, 1..=MAX_INSTANCES as u64 - 1)?;
         check_range("tuples", self.storm.as_ref().map_or(1, |storm| storm.tuples), 1..=10_000)?;
         check_range("partitions", self.partitions, 1..=1_000)?;
         let quiet = self.quiet_millis.unwrap_or(1);
         Ok(check_range("quiet-millis", quiet, 1..=MAX_QUIET.as_millis() as u64)?)
+    }
+
+    /// Returns the sinks that the entries of `allowed` name.
+    pub fn allowed_sinks(&self) -> impl Iterator<Item = &str> {
+        self.allowed.iter().filter_map(|entry| Allowance::parse(entry)?.place)
     }
 
     /// Whether a run is a function of its plan.

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use stormglass_runner::difference::RowDifference;
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
+use stormglass_scenarios::outcome::fates::{Acceptance, FateRule, Fates};
 
 use crate::cause::Cause;
 use crate::job::Guarantee;
 use crate::outcome::{Ending, ProgramOutcome, Standing};
 use crate::reference::{Reference, SinkRule};
-use crate::rows::{Difference, Parts, Shape};
+use crate::rows::{Parts, Row, Shape, compare};
 use crate::storm::account::{Account, evident_mistakes, settle};
 use crate::storm::mistake::{Mistake, MistakeKind};
 use crate::storm::trace::{Trace, state_sink};
@@ -31,8 +33,8 @@ pub struct WrongSink {
     pub name: String,
     pub shape: Shape,
     pub guarantee: Guarantee,
-    /// Only the differences that the guarantee forbids.
-    pub difference: Difference,
+    /// Only the differences that the guarantee and `--allow` forbid.
+    pub difference: RowDifference<Row>,
 }
 
 /// A reason why a run does not hold, although nothing is known to be wrong.
@@ -65,6 +67,9 @@ pub struct JudgedRun {
     pub doubt: Option<Doubt>,
     /// The sinks whose accumulating parts were not compared, since records were delivered again.
     pub excused: BTreeSet<String>,
+    /// The sink, the rule and the number of the wrong rows that `--allow` has accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowed: Vec<(String, FateRule, u64)>,
     /// Only a topology has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<Account>,
@@ -108,27 +113,43 @@ impl SinkRule {
             }
     }
 
-    /// Returns the differences that the guarantee forbids.
-    fn violations(&self, sink: &str, run: &ProgramOutcome, calm: &ProgramOutcome) -> Difference {
-        let (rows, is_excused) = (self.shape.view(run.rows(sink)), self.excuses(run, calm));
-        let mut difference = match is_excused {
-            false => Difference::between(&Vec::from_iter(&self.rows), &rows, &self.left_out),
+    /// Returns the differences that the guarantee and the entries of `allowed` forbid. Adds all
+    /// differences to `fates`.
+    fn violations(
+        &self,
+        sink: &str,
+        run: &ProgramOutcome,
+        calm: &ProgramOutcome,
+        allowed: &[String],
+        fates: &mut Fates,
+    ) -> RowDifference<Row> {
+        let rows = self.shape.view(run.rows(sink));
+        let mut difference = match self.excuses(run, calm) {
+            false => compare(&Vec::from_iter(&self.rows), &rows, &self.left_out),
             true => {
                 let is_floor = self.guarantee == Guarantee::AtLeastOnce;
                 let expected =
                     Vec::from_iter(if is_floor { &self.lasting_rows } else { &self.rows });
                 let left_out = &self.left_out | &self.accumulating;
-                let mut difference = Difference::between(&expected, &rows, &left_out);
+                let mut difference = compare(&expected, &rows, &left_out);
                 let may_differ = self.gains_rows || !is_floor || expected.len() < self.rows.len();
                 difference.unexpected.retain(|_| !may_differ);
                 difference
             }
         };
-        match self.guarantee {
-            Guarantee::ExactlyOnce => {}
-            Guarantee::AtLeastOnce if difference.missing.is_empty() => difference.repeated.clear(),
-            Guarantee::AtLeastOnce => difference.repeated.retain(|_| run.deliveries.repeated == 0),
-            Guarantee::AtMostOnce => difference.missing.clear(),
+        let counts = difference.counts(self.rows.len() as u64, |row| row.key.to_string());
+        let refused = fates.judge_rows(allowed, sink, Some(self.guarantee), counts, None);
+        let [lacks, changes, repeats] = FateRule::OF_ROWS.map(|rule| refused.contains(&rule));
+        if !changes {
+            difference.unexpected.clear();
+        }
+        // A changed row is shown beside the row that it replaces.
+        if !lacks && (!changes || FateRule::MissingRows.is_permitted_by(self.guarantee)) {
+            difference.missing.clear();
+        }
+        // Beside a missing row, a repeat without a second delivery is evidence of lost state.
+        if !repeats && (difference.missing.is_empty() || run.deliveries.repeated > 0) {
+            difference.repeated.clear();
         }
         difference
     }
@@ -157,6 +178,7 @@ impl JudgedRun {
             finding,
             doubt,
             excused: BTreeSet::new(),
+            allowed: Vec::new(),
             account: None,
         })
     }
@@ -172,9 +194,12 @@ impl JudgedRun {
 }
 
 impl Reference {
+    /// Allowances do not count here, so that they never end a run earlier.
     pub(crate) fn standing(&self, run: &ProgramOutcome) -> Standing {
-        let violations =
-            self.rules.iter().map(|(sink, rule)| rule.violations(sink, run, &self.run));
+        let violations = self
+            .rules
+            .iter()
+            .map(|(sink, rule)| rule.violations(sink, run, &self.run, &[], &mut Fates::default()));
         let violations = Vec::from_iter(violations.filter(|found| !found.is_empty()));
         let lags = |run: &ProgramOutcome| run.deliveries.lags.iter().any(|lag| *lag > 0);
         if violations.is_empty() {
@@ -196,7 +221,8 @@ impl Reference {
         let finding =
             mistake.flatten().map(|it| ProgramFinding { cause: Cause::Storm(it), sink: None });
         let mut doubt = self.doubt(&outcome).or_else(|| self.doubt_of_account(account.as_ref()?));
-        let mut of_rows = self.finding(&outcome);
+        let mut fates = Fates::default();
+        let mut of_rows = self.finding(&outcome, &mut fates);
         // Rows of records that still wait may be late, and not lost.
         if let Some(bolt) = account.iter().flat_map(|account| account.pending.keys()).next()
             && of_rows
@@ -205,7 +231,10 @@ impl Reference {
         {
             doubt.get_or_insert(Doubt::Pending(Some(bolt.clone())));
         }
-        JudgedRun { finding: finding.or(of_rows), doubt, excused, account, outcome }
+        fates.rules.retain(|fate| fate.accepted == Some(Acceptance::Allowed));
+        let allowed =
+            fates.rules.into_iter().map(|fate| (fate.place, fate.rule, fate.count)).collect();
+        JudgedRun { finding: finding.or(of_rows), doubt, excused, allowed, account, outcome }
     }
 
     fn settle(&self, run: &ProgramOutcome) -> Option<(Account, Option<Mistake>)> {
@@ -220,7 +249,7 @@ impl Reference {
             let is_right = |rule: &SinkRule| {
                 rule.guarantee == Guarantee::ExactlyOnce
                     && rule.left_out.is_empty()
-                    && rule.violations(&sink, run, &self.run).is_empty()
+                    && rule.violations(&sink, run, &self.run, &[], &mut Fates::default()).is_empty()
             };
             *kind != MistakeKind::BatchCountedTwice || !self.rules.get(&sink).is_some_and(is_right)
         });
@@ -241,7 +270,7 @@ impl Reference {
         (bolt.is_some() || calm.complete == 0).then(|| Doubt::Pending(bolt.cloned()))
     }
 
-    fn finding(&self, run: &ProgramOutcome) -> Option<ProgramFinding> {
+    fn finding(&self, run: &ProgramOutcome, fates: &mut Fates) -> Option<ProgramFinding> {
         let finding = |name: &String, difference, cause| {
             let SinkRule { shape, guarantee, .. } = self.rules[name];
             ProgramFinding {
@@ -267,9 +296,10 @@ impl Reference {
         // Sinks share their sources and their steps. A race that has shown in one can reach all.
         let is_comparable = run.is_complete() && self.unstable.is_empty();
         self.rules.iter().filter(|_| is_comparable).find_map(|(sink, rule)| {
-            let difference =
-                Some(rule.violations(sink, run, &self.run)).filter(|found| !found.is_empty())?;
-            if !difference.unexpected.is_empty() && self.lacks_repeats(rule, run) {
+            let difference = rule.violations(sink, run, &self.run, &self.allowed, fates);
+            if difference.is_empty()
+                || !difference.unexpected.is_empty() && self.lacks_repeats(rule, run)
+            {
                 return None;
             }
             let cause = Cause::of_difference(&difference, rule, run, &self.run);

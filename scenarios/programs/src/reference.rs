@@ -12,12 +12,13 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use stormglass_kafka_wire::events::{BrokerEvent, ProducerKind};
+use stormglass_runner::difference::RowDifference;
 
 use crate::job::{Guarantee, ProgramJob};
 use crate::outcome::ProgramOutcome;
 use crate::plan::{Arrival, ProgramPlan};
 use crate::quiet::STREAMS_ASSIGNOR;
-use crate::rows::{Difference, Parts, Row, Shape, covers, differing_parts};
+use crate::rows::{Parts, Row, Shape, compare, covers, differing_parts, has_lower_value};
 use crate::storm::account::Habits;
 use crate::storm::trace::Trace;
 
@@ -78,10 +79,12 @@ pub struct Reference {
     /// The sinks whose rows depend on timing, each with the parts that do.
     pub unstable: BTreeMap<String, Parts>,
     pub(crate) ignored: Vec<String>,
+    /// The entries of `--allow`.
+    pub(crate) allowed: Vec<String>,
     /// Whether the run with repeated records has ended, so that their effect is known.
     pub(crate) knows_repeats: bool,
     /// A sink that has other rows than on one partition.
-    pub split_state: Option<(String, Difference)>,
+    pub split_state: Option<(String, RowDifference<Row>)>,
     pub(crate) habits: Habits,
     /// The user's promise.
     pub(crate) guarantee: Option<Guarantee>,
@@ -138,6 +141,7 @@ impl Reference {
             rules,
             unstable,
             ignored,
+            allowed: job.allowed.clone(),
             knows_repeats,
             split_state: None,
             habits,
@@ -168,9 +172,9 @@ impl Reference {
         let rules = self.rules.iter().filter(|(_, rule)| rule.is_stateful && is_clean(single));
         self.split_state = rules.into_iter().find_map(|(sink, rule)| {
             let (expected, own) = (rule.shape.view(single.rows(sink)), Vec::from_iter(&rule.rows));
-            let difference = Difference::between(&expected, &own, &rule.left_out);
-            let mut surplus = difference.repeated.iter().chain(&difference.unexpected);
-            surplus.any(|row| !input_keys.contains(&row.key)).then(|| (sink.clone(), difference))
+            let difference = compare(&expected, &own, &rule.left_out);
+            let is_split = difference.surplus().any(|row| !input_keys.contains(&row.key));
+            is_split.then(|| (sink.clone(), difference))
         });
     }
 
@@ -208,7 +212,7 @@ fn learn_sink(job: &ProgramJob, sink: &str, runs: &ReferenceRuns) -> Result<Sink
             .into_iter()
             .filter(|run| stated.is_none() && is_clean(run));
         let reordered = reordered.map(|run| shape.view(run.rows(sink)));
-        let differs = |other: &Vec<&Row>| !Difference::between(&even, other, &left_out).is_empty();
+        let differs = |other: &Vec<&Row>| !compare(&even, other, &left_out).is_empty();
         let loses_keys = shape == Shape::Table && volatile.iter().any(|part| covers("key", part));
         match [shifted].into_iter().chain(reordered).find(differs) {
             None if !loses_keys => stable.push((shape, volatile)),
@@ -223,10 +227,10 @@ fn learn_sink(job: &ProgramJob, sink: &str, runs: &ReferenceRuns) -> Result<Sink
         if runs.doubled.is_complete() { shape.view(runs.doubled.rows(sink)) } else { rows.clone() };
     let mut accumulating = differing_parts([&rows, &doubled], &left_out, false);
     accumulating.retain(|part| shape == Shape::Stream || !covers("key", part));
-    let Difference { missing: taken, unexpected: gained, .. } =
-        Difference::between(&rows, &doubled, &(&left_out | &accumulating));
-    let only_grows = shape == Shape::Table
-        && !Difference::between(&rows, &doubled, &left_out).has_lower_value(&left_out);
+    let RowDifference { missing: taken, unexpected: gained, .. } =
+        compare(&rows, &doubled, &(&left_out | &accumulating));
+    let only_grows =
+        shape == Shape::Table && !has_lower_value(&compare(&rows, &doubled, &left_out), &left_out);
     let is_transactional = runs.even.requests().any(|event| {
         matches!(event, BrokerEvent::Appended { first, producer: ProducerKind::Transactional, .. }
             if first.topic == sink)
@@ -236,9 +240,9 @@ fn learn_sink(job: &ProgramJob, sink: &str, runs: &ReferenceRuns) -> Result<Sink
         !accumulating.is_empty() && runs.burst.rows(sink).len() < runs.even.rows(sink).len();
     let follows_order = match stated {
         None => shape == Shape::Table && !is_aggregate,
-        Some(_) => [&runs.burst, &runs.lagging].into_iter().any(|run| {
-            !Difference::between(&rows, &shape.view(run.rows(sink)), &left_out).is_empty()
-        }),
+        Some(_) => [&runs.burst, &runs.lagging]
+            .into_iter()
+            .any(|run| !compare(&rows, &shape.view(run.rows(sink)), &left_out).is_empty()),
     };
     let is_state = runs.even.trace.iter().any(|trace| trace.states().contains_key(sink));
     let promised =

@@ -10,6 +10,7 @@ use stormglass_jvm::row_parts;
 pub use stormglass_jvm::row_parts::Parts;
 pub(crate) use stormglass_jvm::row_parts::{covers, from_text};
 use stormglass_kafka_wire::registry::SchemaRegistry;
+use stormglass_runner::difference::RowDifference;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -86,51 +87,23 @@ pub(crate) fn differing_parts(sides: [&[&Row]; 2], left_out: &Parts, counts: boo
     row_parts::differing(sides.map(parts), counts)
 }
 
-/// The rows that a run has more or less often than expected, once for each copy.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Difference {
-    pub missing: Vec<Row>,
-    /// Further copies of expected rows.
-    pub repeated: Vec<Row>,
-    pub unexpected: Vec<Row>,
+/// Compares rows without their parts in `left_out`. Missing rows are in the order of writing.
+pub(crate) fn compare(expected: &[&Row], actual: &[&Row], left_out: &Parts) -> RowDifference<Row> {
+    let mut difference = RowDifference::between(expected, actual, |row| row.parts(left_out));
+    difference.missing.sort_by_key(|row| row.written);
+    difference.map(|row| Row::clone(row))
 }
 
-impl Difference {
-    pub(crate) fn between(expected: &[&Row], actual: &[&Row], left_out: &Parts) -> Difference {
-        let mut unmatched: BTreeMap<_, Vec<&Row>> = BTreeMap::new();
-        expected.iter().for_each(|row| unmatched.entry(row.parts(left_out)).or_default().push(row));
-        let mut difference = Difference::default();
-        for row in actual {
-            match unmatched.get_mut(&row.parts(left_out)).map(Vec::pop) {
-                Some(Some(_)) => {}
-                Some(None) => difference.repeated.push((*row).clone()),
-                None => difference.unexpected.push((*row).clone()),
-            }
-        }
-        difference.missing = unmatched.into_values().flatten().cloned().collect();
-        difference.missing.sort_by_key(|row| row.written);
-        difference
-    }
-
-    /// Whether a key of a table has a smaller number than expected.
-    pub(crate) fn has_lower_value(&self, left_out: &Parts) -> bool {
-        let number = |text: &str| text.trim_matches('"').parse::<f64>().ok();
-        let is_lower = |(one, other): ((String, String), (String, String))| {
-            number(&one.1).zip(number(&other.1)).is_some_and(|(expected, actual)| actual < expected)
-        };
-        self.missing.iter().any(|expected| {
-            let mut same_key = self.unexpected.iter().filter(|actual| actual.key == expected.key);
-            same_key.any(|actual| {
-                expected.parts(left_out).into_iter().zip(actual.parts(left_out)).any(is_lower)
-            })
+/// Whether a key of a table has a smaller number than expected.
+pub(crate) fn has_lower_value(difference: &RowDifference<Row>, left_out: &Parts) -> bool {
+    let number = |text: &str| text.trim_matches('"').parse::<f64>().ok();
+    let is_lower = |(one, other): ((String, String), (String, String))| {
+        number(&one.1).zip(number(&other.1)).is_some_and(|(expected, actual)| actual < expected)
+    };
+    difference.missing.iter().any(|expected| {
+        let mut same_key = difference.unexpected.iter().filter(|actual| actual.key == expected.key);
+        same_key.any(|actual| {
+            expected.parts(left_out).into_iter().zip(actual.parts(left_out)).any(is_lower)
         })
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.missing.is_empty() && !self.has_surplus()
-    }
-
-    pub(crate) fn has_surplus(&self) -> bool {
-        !self.repeated.is_empty() || !self.unexpected.is_empty()
-    }
+    })
 }

@@ -445,7 +445,7 @@ impl ReorderedEvaluator {
         self.run_until(log, &|partition| ends[partition]);
         self.check_comparable().is_ok()
             && self.compare_state(states).is_none()
-            && self.results.iter().zip(tables).all(|(own, it)| own.differing_rows(it).is_empty())
+            && self.results.iter().zip(tables).all(|(own, it)| own.has_rows_of(it))
     }
 
     /// Whether the result of a component depends on nothing but the records.

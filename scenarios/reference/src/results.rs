@@ -130,13 +130,9 @@ impl SinkResults {
     pub fn apply_change(&mut self, delta: i64, row: &[Value]) {
         self.rows.add(delta, row);
     }
-    /// Returns the rows whose multiplicities differ between the two tables.
-    pub fn differing_rows<'a>(&'a self, other: &'a SinkResults) -> BTreeSet<&'a [Value]> {
-        if self.rows == other.rows {
-            return BTreeSet::new();
-        }
-        let rows = self.rows().chain(other.rows()).map(|(row, _)| &row[..]);
-        rows.filter(|row| self.multiplicity(row) != other.multiplicity(row)).collect()
+    /// Whether the two tables are equal.
+    pub fn has_rows_of(&self, other: &SinkResults) -> bool {
+        self.rows == other.rows
     }
     /// Returns each row with its multiplicity, not sorted.
     pub fn rows(&self) -> impl Iterator<Item = (&Vec<Value>, i64)> {
@@ -151,10 +147,6 @@ impl SinkResults {
     /// Returns the upsert keys whose last change is a retraction.
     pub fn deleted_keys(&self) -> BTreeSet<Vec<Value>> {
         self.upserted.iter().filter(|(_, row)| row.is_none()).map(|(key, _)| key.clone()).collect()
-    }
-
-    pub fn multiplicity(&self, row: &[Value]) -> i64 {
-        self.rows.get(row)
     }
 
     /// Drops the outputs that a run without a final watermark still owes. Those that it has emitted
@@ -212,7 +204,7 @@ mod tests {
             changes.iter().rev().for_each(|&(delta, n)| reversed.apply_change(delta, &[n.into()]));
             prop_assert_eq!(&table, &reversed);
             reversed.apply_change(1, &[Value::Int(0)]);
-            prop_assert_eq!(table.differing_rows(&reversed).len(), 1);
+            prop_assert!(!table.has_rows_of(&reversed));
         }
     }
 }

@@ -2,9 +2,11 @@
 //! repeated by a named rule.
 
 use serde::Serialize;
+use stormglass_format::allowance::Allowance;
 pub use stormglass_format::allowance::FateRule;
 use stormglass_format::budget::LossProof;
-use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_format::scenario::Guarantee;
+use stormglass_runner::difference::AnomalyCounts;
 use stormglass_sim::units::Names;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -76,17 +78,6 @@ pub enum Acceptance {
     Expected,
 }
 
-/// Numbers of rows in which a sink differs from the run without faults.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SinkDamage {
-    /// Number of rows without faults.
-    pub expected: u64,
-    pub missing: u64,
-    pub changed: u64,
-    pub repeated: u64,
-    pub cause: Option<String>,
-}
-
 impl RecordAccount {
     /// Number of records that have no fate.
     pub fn unexplained(&self) -> u64 {
@@ -107,15 +98,15 @@ impl Fate {
 }
 
 impl Fates {
-    /// Adds a fate, and returns whether it is accepted. The most specific allowance overrides
-    /// `fate.accepted`, also by a limit that is exceeded. A limit applies to each place.
-    pub fn add(&mut self, scenario: &Scenario, mut fate: Fate) -> bool {
+    /// Adds a fate, and returns whether it is accepted. The most specific entry of `allowed`
+    /// overrides `fate.accepted`, also by a limit that is exceeded. A limit applies to each place.
+    pub fn add(&mut self, allowed: &[String], mut fate: Fate) -> bool {
         if fate.count == 0 {
             return true;
         }
         let limit_at = |sink: &String| {
             let mut places = [Some(fate.place.as_str()), Some(sink.as_str()), None].into_iter();
-            places.find_map(|place| scenario.allowance(fate.rule, place))?.maximum(fate.among)
+            places.find_map(|place| Allowance::find(allowed, fate.rule, place))?.maximum(fate.among)
         };
         let mut limits = Vec::from_iter(fate.sinks.iter().map(limit_at));
         if limits.is_empty() {
@@ -133,31 +124,31 @@ impl Fates {
         is_accepted
     }
 
-    /// Judges the missing, changed and repeated rows of a sink apart. `promise` is its guarantee,
-    /// if it has one. Returns the rules that fail the run, for the caller's violation.
+    /// Checks the missing, changed and repeated rows of a sink against its guarantee, if it has
+    /// one, and the entries of `--allow`. Returns the rules that fail the run. The `cause` goes to
+    /// the first rule that has rows.
     pub fn judge_rows(
         &mut self,
-        scenario: &Scenario,
+        allowed: &[String],
         sink: &str,
-        promise: Option<Guarantee>,
-        damage: &SinkDamage,
+        guarantee: Option<Guarantee>,
+        counts: AnomalyCounts,
+        mut cause: Option<String>,
     ) -> Vec<FateRule> {
-        let may_lose = promise == Some(Guarantee::AtMostOnce);
-        let may_repeat = promise == Some(Guarantee::AtLeastOnce);
-        // The cause is that of the gravest damage.
-        let (mut refused, mut cause) = (Vec::new(), damage.cause.clone());
-        for (rule, effect, count, is_permitted) in [
-            (FateRule::MissingRows, FateEffect::Lost, damage.missing, may_lose),
-            (FateRule::ChangedRows, FateEffect::Altered, damage.changed, false),
-            (FateRule::RepeatedRows, FateEffect::Repeated, damage.repeated, may_repeat),
+        let mut refused = Vec::new();
+        for (rule, effect, count) in [
+            (FateRule::MissingRows, FateEffect::Lost, counts.missing),
+            (FateRule::ChangedRows, FateEffect::Altered, counts.changed),
+            (FateRule::RepeatedRows, FateEffect::Repeated, counts.repeated),
         ] {
+            let is_permitted = guarantee.is_some_and(|guarantee| rule.is_permitted_by(guarantee));
             let fate = Fate {
-                among: damage.expected,
+                among: counts.expected,
                 detail: cause.take_if(|_| count > 0),
                 accepted: is_permitted.then_some(Acceptance::Guarantee),
                 ..Fate::new(rule, effect, sink, count)
             };
-            if !self.add(scenario, fate) {
+            if !self.add(allowed, fate) {
                 refused.push(rule);
             }
         }

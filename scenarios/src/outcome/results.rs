@@ -3,9 +3,8 @@
 use serde::{Serialize, Serializer};
 use stormglass_reference_sql::meaning::{QueryLosses, RowCounts};
 pub use stormglass_reference_sql::run_oracle::deviations::{Deviation, DeviationCause};
+use stormglass_runner::difference::AnomalyCounts;
 use stormglass_verdict::checks::Skipped;
-
-use super::fates::SinkDamage;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ResultFacts {
@@ -31,7 +30,7 @@ pub struct ResultFacts {
     pub(crate) open_table: Option<RowCounts>,
     /// Set if a restart has skipped records.
     #[serde(skip)]
-    pub(crate) damage: Option<SinkDamage>,
+    pub(crate) damage: Option<AnomalyCounts>,
 }
 
 fn count_by_cause<S: Serializer>(deviations: &[Deviation], to: S) -> Result<S::Ok, S::Error> {

@@ -11,6 +11,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_reference_sql::sink_files::VisibleFile;
+use stormglass_runner::difference::add_up;
 use stormglass_sim::time::Instant;
 use stormglass_sql_plan::Script;
 
@@ -95,22 +96,10 @@ impl SinkRows {
         if let Some(table) = &self.read_back {
             return table.clone();
         }
-        let mut counts: BTreeMap<PublishedRow, i64> = BTreeMap::new();
-        let mut latest: BTreeMap<u64, &VisibleChange> = BTreeMap::new();
-        for change in &self.changes {
-            match change.key {
-                Some(key) => drop(latest.insert(key, change)),
-                None => {
-                    let delta = if change.kind.adds() { 1 } else { -1 };
-                    *counts.entry(change.row.clone()).or_default() += delta;
-                }
-            }
-        }
-        for change in latest.into_values().filter(|change| change.kind.adds()) {
-            *counts.entry(change.row.clone()).or_default() += 1;
-        }
-        counts.retain(|_, times| *times != 0);
-        counts
+        let keyed = self.changes.iter().filter_map(|change| Some((change.key?, change)));
+        let latest = BTreeMap::from_iter(keyed).into_values().filter(|change| change.kind.adds());
+        let changes = self.changes.iter().filter(|change| change.key.is_none()).chain(latest);
+        add_up(changes.map(|change| (change.row.clone(), if change.kind.adds() { 1 } else { -1 })))
     }
 
     fn only_appends(&self) -> bool {

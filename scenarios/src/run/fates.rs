@@ -9,6 +9,7 @@ use stormglass_engine::identity_bugs::SILENT_LOSS;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_runner::difference::AnomalyCounts;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
@@ -18,7 +19,7 @@ use super::setup::Setup;
 use crate::checkers::Checkers;
 use crate::outcome::account::Identity;
 use crate::outcome::fates::FateEffect::{Altered, Lost, Repeated};
-use crate::outcome::fates::{Acceptance, Fate, FateRule, RecordAccount, SinkDamage};
+use crate::outcome::fates::{Acceptance, Fate, FateRule, RecordAccount};
 use crate::outcome::results::{DeviationCause, ResultFacts};
 use crate::outcome::{Cause, RefusedFate, RunOutcome, Why};
 
@@ -68,7 +69,7 @@ pub(super) fn judge(cluster: &SimulatedCluster, hosted: Vec<Fate>, outcome: &mut
     let Collector { fates, uncounted, .. } = collector;
     for fate in fates {
         let among = if fate.among == 0 { outcome.flow.records } else { fate.among };
-        outcome.fates.add(&setup.scenario, Fate { among, ..fate });
+        outcome.fates.add(&setup.scenario.allow_hazards, Fate { among, ..fate });
     }
     outcome.fates.uncounted.extend(uncounted);
     outcome.fates.records = records;
@@ -95,8 +96,10 @@ fn judge_skips(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome) {
             continue;
         };
         let repeated = checkers.recovery.effects(sink.id).duplicates;
-        let damage = damage.clone().unwrap_or(SinkDamage { repeated, ..SinkDamage::default() });
-        fates.judge_rows(&setup.scenario, &sink.name, Some(Guarantee::AtLeastOnce), &damage);
+        let cause = damage.map(|_| "a restart has continued at the auto-committed offsets".into());
+        let counts = damage.unwrap_or(AnomalyCounts { repeated, ..AnomalyCounts::default() });
+        let allowed = &setup.scenario.allow_hazards;
+        fates.judge_rows(allowed, &sink.name, Some(Guarantee::AtLeastOnce), counts, cause);
     }
     duplicates.outputs = fates.count(FateRule::RepeatedRows);
 }

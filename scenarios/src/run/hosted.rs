@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::cluster::ClusterHost;
 use stormglass_flink_host::delays::RestoreDelay;
-use stormglass_flink_host::diagnosis::{self, Diagnosis, LineDamage, Mistake, ReleasedRows};
+use stormglass_flink_host::diagnosis::{self, Diagnosis, Mistake, ReleasedRows};
 use stormglass_flink_host::graph::{Chain, JobSink, JobSinkKind};
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_rules::options::table::PARALLELISM;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, JarSettings, Operation, Scenario};
 use stormglass_inputs::rows::PublishedRow;
+use stormglass_runner::difference::count_rows;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation, WrongRows};
 
@@ -22,7 +23,7 @@ use super::savepoint::start_effects;
 use super::savepoint::state_match::hosted_state;
 use super::setup::Setup;
 use crate::outcome::assumptions::Assumed;
-use crate::outcome::fates::{Fate, FateEffect, FateRule, SinkDamage};
+use crate::outcome::fates::{Fate, FateEffect, FateRule};
 use crate::outcome::rows::{RowRecording, SinkRows};
 use crate::outcome::{Cause, RunOutcome, UpgradeEffect, Why};
 
@@ -75,15 +76,11 @@ pub(super) fn read_back(
     cluster: &SimulatedCluster,
     rows: &SinkRows,
 ) -> Option<BTreeMap<PublishedRow, i64>> {
-    let mut table = BTreeMap::new();
-    for text in cluster.world.watcher().host.as_ref()?.table(&rows.sink)? {
-        let row = PublishedRow {
-            values: [text.as_str().into()].into(),
-            fields: rows.fields.clone().into(),
-        };
-        *table.entry(row).or_default() += 1;
-    }
-    Some(table)
+    let texts = cluster.world.watcher().host.as_ref()?.table(&rows.sink)?;
+    Some(count_rows(texts.iter().map(|text| PublishedRow {
+        values: [text.as_str().into()].into(),
+        fields: rows.fields.clone().into(),
+    })))
 }
 
 fn add_assumptions(scenario: &Scenario, job: &LoadedJob, all: &mut Vec<Assumed>) {
@@ -200,24 +197,22 @@ fn apply(
                 ..Fate::new(FateRule::LateRows, FateEffect::Lost, place, rows)
             });
         }
-        Diagnosis::Damage(damage) => judge_damage(damage, scenario, outcome),
+        Diagnosis::Damage { sink, counts, has_committer, mistake } => {
+            // A guarantee that follows from another sink says nothing about this one.
+            let stated =
+                scenario.origin.as_written().has_key("guarantee").then_some(scenario.guarantee);
+            let promise = if has_committer { Some(Guarantee::ExactlyOnce) } else { stated };
+            let refused =
+                outcome.fates.judge_rows(&scenario.allow_hazards, &sink, promise, counts, None);
+            let names = Vec::from_iter(refused.iter().map(|rule| format!("{rule}:{sink}")));
+            if !names.is_empty() {
+                report(mistake, &names, outcome);
+            }
+        }
         Diagnosis::Mistake(mistake) => report(mistake, &[], outcome),
         Diagnosis::Undecided(why) => {
             outcome.findings.doubt(Cause::Undecided, Why::RowsNotComparable { why: UserText(why) });
         }
-    }
-}
-
-fn judge_damage(lines: LineDamage, scenario: &Scenario, outcome: &mut RunOutcome) {
-    let LineDamage { sink, expected, missing, changed, repeated, has_committer, mistake } = lines;
-    // A guarantee that follows from another sink says nothing about this one.
-    let stated = scenario.origin.as_written().has_key("guarantee").then_some(scenario.guarantee);
-    let promise = if has_committer { Some(Guarantee::ExactlyOnce) } else { stated };
-    let damage = SinkDamage { expected, missing, changed, repeated, ..SinkDamage::default() };
-    let refused = outcome.fates.judge_rows(scenario, &sink, promise, &damage);
-    let names = Vec::from_iter(refused.iter().map(|rule| format!("{rule}:{sink}")));
-    if !names.is_empty() {
-        report(mistake, &names, outcome);
     }
 }
 

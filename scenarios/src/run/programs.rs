@@ -4,7 +4,7 @@
 
 #![allow(clippy::result_large_err, reason = "a doubt is returned once per run")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::topology::Component;
@@ -13,6 +13,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::Operation;
 use stormglass_multilang::{DamageCause, SecondRun};
+use stormglass_runner::difference::{AnomalyCounts, RowDifference};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
@@ -20,66 +21,50 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violati
 use super::cluster::SimulatedCluster;
 use super::setup::Setup;
 use super::warnings::component_name;
-use crate::outcome::fates::{FateRule, Fates, SinkDamage};
-use crate::outcome::rows::{RowRecording, SinkRows};
+use crate::outcome::fates::{FateRule, Fates};
+use crate::outcome::rows::{RowRecording, SinkRows, VisibleChange};
 use crate::outcome::{Cause, RunOutcome, Unjudged, Why};
 
 /// The difference between two tables of a sink.
 #[derive(Debug, Default)]
 struct Damage {
-    rows: SinkDamage,
+    counts: AnomalyCounts,
     missing_rows: Vec<Vec<Value>>,
     /// A row that is missing, and the last wrong one with the same key.
     example: [Option<UserText>; 2],
 }
 
-/// How one row of a sink differs from the run without faults.
-struct RowTally {
-    /// Number of copies too many; negative if some are missing.
-    surplus: i64,
-    is_expected: bool,
-    /// Position of its last change.
-    position: usize,
-}
-
 impl Damage {
     fn between(expected: &SinkRows, found: &SinkRows) -> Damage {
-        let (expected_counts, found_counts) = (expected.counts(), found.counts());
+        let tables = [expected.counts(), found.counts()];
         // Rows without a key are grouped by their first value.
-        let mut groups = BTreeMap::<_, BTreeMap<_, RowTally>>::new();
-        for (position, change) in expected.changes.iter().chain(&found.changes).enumerate() {
-            let row = &change.row;
-            let key = (change.key, row.values.first().filter(|_| change.key.is_none()));
-            let (found, expected) = (found_counts.get(row), expected_counts.get(row));
-            let surplus = found.unwrap_or(&0) - expected.unwrap_or(&0);
-            let tally = RowTally { surplus, is_expected: expected.is_some(), position };
-            groups.entry(key).or_default().insert(row, tally);
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        let mut seen = BTreeSet::new();
+        for VisibleChange { key, row, .. } in expected.changes.iter().chain(&found.changes).rev() {
+            if seen.insert((key, row)) {
+                let first_value = row.values.first().filter(|_| key.is_none());
+                groups.entry((key, first_value)).or_default().push(row);
+            }
         }
         let (mut damage, mut worst) = (Damage::default(), (0, 0));
-        damage.rows.expected = expected_counts.values().map(|copies| copies.unsigned_abs()).sum();
-        for rows in groups.values() {
-            let (mut missing, mut changed, mut repeated) = (0, 0, 0);
-            for tally in rows.values() {
-                let total = match tally.is_expected {
-                    _ if tally.surplus < 0 => &mut missing,
-                    true => &mut repeated,
-                    false => &mut changed,
-                };
-                *total += tally.surplus.unsigned_abs();
+        damage.counts.expected = tables[0].values().map(|copies| copies.unsigned_abs()).sum();
+        for latest_first in groups.into_values() {
+            let mut rows = RowDifference::default();
+            for row in latest_first {
+                let [expected, found] = tables.each_ref().map(|table| table.get(row).unwrap_or(&0));
+                rows.add(row, *expected, *found);
             }
-            damage.rows.missing += u64::saturating_sub(missing, changed);
-            let lacking = rows.iter().filter(|(_, tally)| tally.surplus < 0);
-            damage.missing_rows.extend(lacking.map(|(row, _)| row.values.to_vec()));
-            damage.rows.changed += changed;
-            damage.rows.repeated += repeated;
+            let AnomalyCounts { missing, changed, repeated, .. } = rows.counts(0, |_| ());
+            damage.counts.missing += missing;
+            damage.counts.changed += changed;
+            damage.counts.repeated += repeated;
+            damage.missing_rows.extend(rows.missing.iter().map(|row| row.values.to_vec()));
             // The examples are a missing and a surplus row of the group with the most damage.
-            if (missing + changed, repeated) > worst {
-                worst = (missing + changed, repeated);
-                damage.example = [-1, 1].map(|sign| {
-                    let wrong = rows.iter().filter(|(_, tally)| tally.surplus.signum() == sign);
-                    let last = wrong.max_by_key(|(_, tally)| (!tally.is_expected, tally.position));
-                    last.map(|(row, _)| UserText(row.json()))
-                });
+            let size = (rows.missing.len() as u64 + changed, repeated);
+            if size > worst {
+                worst = size;
+                damage.example = [rows.missing.first(), rows.surplus().next()]
+                    .map(|row| row.map(|row| UserText(row.json())));
             }
         }
         damage
@@ -231,13 +216,14 @@ fn compare_rows(
 ) -> Result<Vec<Violation>, Unjudged> {
     let setup = &*cluster.setup;
     let Setup { scenario, topology, .. } = setup;
-    let fails = |fates: &mut Fates, sink: &str, damage: &Damage| {
-        !fates.judge_rows(scenario, sink, Some(scenario.guarantee), &damage.rows).is_empty()
+    let fails = |fates: &mut Fates, sink: &str, counts, cause| {
+        let guarantee = Some(scenario.guarantee);
+        !fates.judge_rows(&scenario.allow_hazards, sink, guarantee, counts, cause).is_empty()
     };
     let (mut violations, mut other_delays, mut all_repeated) = (Vec::new(), None, 0);
     for (index, (found, expected)) in cluster.rows().iter().zip(&fault_free.rows).enumerate() {
-        let mut damage = Damage::between(expected, found);
-        let SinkDamage { missing: lost, changed, repeated, .. } = damage.rows;
+        let damage = Damage::between(expected, found);
+        let AnomalyCounts { missing: lost, changed, repeated, .. } = damage.counts;
         if lost + changed + repeated == 0 {
             continue;
         }
@@ -245,8 +231,8 @@ fn compare_rows(
         let emitter = topology.component(sink.inputs[0].from);
         let (culprit, cause) = find_cause(cluster, sink, &damage, outcome, fault_free).unzip();
         all_repeated += repeated;
-        damage.rows.cause = cause.as_ref().map(ToString::to_string);
-        if !fails(&mut outcome.fates, &sink.name, &damage) {
+        let detail = cause.as_ref().map(ToString::to_string);
+        if !fails(&mut outcome.fates, &sink.name, damage.counts, detail) {
             continue;
         }
         if other_delays.is_none() && !setup.record.trusts_children {
@@ -259,7 +245,8 @@ fn compare_rows(
             && fails(
                 &mut Fates::default(),
                 &sink.name,
-                &Damage::between(expected, &other.rows[index]),
+                Damage::between(expected, &other.rows[index]).counts,
+                None,
             )
         {
             let is_declared = scenario.topology.components.contains_key(&*sink.name);
@@ -287,7 +274,7 @@ fn find_cause<'a>(
 ) -> Option<(&'a Component, UserText)> {
     let upstream = Vec::from_iter(cluster.world.watcher().checkers.dataflow.upstream(sink));
     let children = &mut outcome.children;
-    let DamageCause { component, text } = if damage.rows.missing + damage.rows.changed > 0 {
+    let DamageCause { component, text } = if damage.counts.missing + damage.counts.changed > 0 {
         children.cause_of_loss(&fault_free.children, &upstream, &damage.missing_rows)?
     } else {
         children.cause_of_repeats(&upstream)?

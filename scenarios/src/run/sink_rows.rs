@@ -11,8 +11,9 @@ use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Harm};
-use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowDifference, RowField};
+use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowField};
 use stormglass_reference_sql::meaning::ClockRange;
+use stormglass_runner::difference::{RowDifference, count_rows, subtract};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
@@ -22,6 +23,7 @@ use super::cluster::{JobRole, SimulatedCluster};
 use super::setup::Setup;
 use super::termination::Progress;
 use crate::checkers::whole_input::RunEnd;
+use crate::outcome::fates::FateRule;
 use crate::outcome::results::{DeviationCause, ResultFacts};
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RestartFacts, RunOutcome};
@@ -160,7 +162,7 @@ fn row_difference(
     progress: &Progress,
     expected: &ExpectedRows,
     outcome: &RunOutcome,
-) -> Result<Option<RowDifference>, Skipped> {
+) -> Result<Option<RowDifference<String>>, Skipped> {
     let recorder = cluster.world.watcher().rows.as_ref().expect("expected rows are recorded");
     if progress.complete_at.is_none()
         || recorder.is_stopped
@@ -186,19 +188,19 @@ fn row_difference(
         cluster.setup.scenario.is_hosted_script() || outcome.checks.contains(&compared)
     });
     if let Some(table) = result.and_then(|result| without_repeated_outputs(rows, result)) {
-        let (lasting, none) = (expected.compare(&table), RowDifference::default());
-        return Ok((difference != none && lasting != none).then_some(lasting));
+        let lasting = expected.compare(&table);
+        return Ok((!difference.is_empty() && !lasting.is_empty()).then_some(lasting));
     }
     let RunOutcome { duplicates, flow, .. } = outcome;
     let guarantee = cluster.setup.scenario.guarantee;
     // A queue can receive a duplicate over a new connection, without any replay.
     let was_disturbed = flow.replayed > 0 || outcome.effective_faults() > 0;
-    let may_repeat =
-        guarantee == Guarantee::AtLeastOnce && (was_disturbed || duplicates.outputs > 0);
-    if may_repeat {
+    if FateRule::RepeatedRows.is_permitted_by(guarantee)
+        && (was_disturbed || duplicates.outputs > 0)
+    {
         difference.repeated.clear();
     }
-    if difference == RowDifference::default() {
+    if difference.is_empty() {
         return Ok(None);
     }
     // In sums and changelog streams, a duplicate output changes other rows.
@@ -222,20 +224,18 @@ fn record_difference(
     rows: &SinkRows,
     expected: &ExpectedRows,
     outcome: &RunOutcome,
-) -> Result<Option<RowDifference>, Skipped> {
+) -> Result<Option<RowDifference<String>>, Skipped> {
     let encoded = rows.encoded(setup.scenario.origin.script().map(|parsed| parsed.script()));
-    let mut records = BTreeMap::new();
     // Rows that cannot be encoded are reported as unexpected.
-    for change in &encoded.as_ref().unwrap_or(rows).changes {
-        *records.entry(change.row.clone()).or_insert(0) += 1;
-    }
+    let changes = &encoded.as_ref().unwrap_or(rows).changes;
+    let records = count_rows(changes.iter().map(|change| change.row.clone()));
     let mut difference = RowDifference { repeated: Vec::new(), ..expected.compare(&records) };
     if rows.changes.iter().any(|change| change.key.is_some()) {
         difference.missing.clear();
     }
     let may_lose =
         setup.scenario.guarantee != Guarantee::ExactlyOnce && outcome.duplicates.lost > 0;
-    if difference == RowDifference::default() {
+    if difference.is_empty() {
         Ok(None)
     } else if may_lose && difference.unexpected.is_empty() {
         let (restarts, replayed) = (outcome.restarts.len() as u64, outcome.flow.replayed);
@@ -308,10 +308,9 @@ pub(super) fn compare_with_topic(
         return;
     }
     let Some(outputs) = visible_outputs(topology, sink, &cluster.rows()) else { return };
-    let mut surplus = BTreeMap::<String, i64>::new();
-    outputs.iter().for_each(|output| *surplus.entry((topic.format)(output)).or_default() -= 1);
+    let expected = count_rows(outputs.iter().map(|output| (topic.format)(output)));
     let records = contents.uncompacted.as_ref().unwrap_or(&contents.records).iter().flatten();
-    records.for_each(|record| *surplus.entry(record.text.to_string()).or_default() += 1);
+    let surplus = subtract(&count_rows(records.map(|record| record.text.to_string())), &expected);
     // Timers can publish after the seal.
     let dataflow = &cluster.world.watcher().checkers.dataflow;
     let has_timers = dataflow.upstream(sink).any(|bolt| bolt.timing.has_processing_timers);

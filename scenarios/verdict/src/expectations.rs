@@ -4,6 +4,7 @@ use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::detail::SavedState;
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
+use stormglass_runner::difference::RowDifference;
 
 /// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
 pub const STEP_BUDGET: u64 = 160 << 20;
@@ -53,7 +54,7 @@ pub struct Expectations {
     is_closed: bool,
     /// Expected outputs that a finding names by their fingerprints.
     pub outputs: Vec<Vec<Value>>,
-    pub sinks: Vec<TableDifference>,
+    pub sinks: Vec<WrongTable>,
     /// The snapshots that the oracle has yet to check.
     pub saved: Vec<SavedState>,
     pub wrong_state: Option<WrongState>,
@@ -104,30 +105,9 @@ impl Expectations {
     }
 }
 
-/// The difference of a table from its reference. Each copy of a row is listed.
+/// A table that differs from its reference.
 #[derive(Clone, Debug)]
-pub struct TableDifference {
+pub struct WrongTable {
     pub component: ComponentId,
-    pub missing: Vec<Vec<Value>>,
-    pub surplus: Vec<Vec<Value>>,
-}
-
-impl TableDifference {
-    /// Creates a difference from the expected and the actual number of copies of each row.
-    pub fn new(
-        component: ComponentId,
-        rows: impl IntoIterator<Item = (Vec<Value>, [i64; 2])>,
-    ) -> Self {
-        let (mut missing, mut surplus) = (Vec::new(), Vec::new());
-        for (row, [expected, found]) in rows {
-            let excess = found - expected;
-            let side = if excess < 0 { &mut missing } else { &mut surplus };
-            side.extend(std::iter::repeat_n(row, excess.unsigned_abs() as usize));
-        }
-        TableDifference { component, missing, surplus }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.missing.is_empty() && self.surplus.is_empty()
-    }
+    pub rows: RowDifference<Vec<Value>>,
 }

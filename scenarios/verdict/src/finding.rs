@@ -14,7 +14,7 @@ use stormglass_cluster::observation::fact::Fact;
 use stormglass_cluster::observation::{Observation, OperationId, Resource};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Metric, MetricValue, Role, Threshold, UnknownRecovery};
-use stormglass_inputs::rows::RowDifference;
+use stormglass_runner::difference::RowDifference;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -682,7 +682,7 @@ findings! {
 
     [ExpectedRows]
     /// The table of a sink differs from the file of its expected rows.
-    RowsDiffer { sink: Name, file: Name, difference: RowDifference },
+    RowsDiffer { sink: Name, file: Name, difference: RowDifference<String> },
 
     [SameRows]
     /// A sink differs from the run without faults. `missing` and `extra` are rows of one key.

@@ -10,13 +10,15 @@
 //! - [`failure`] shrinks and forks a failed run, selects its causes, and finds hidden randomness.
 //! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the search for a
 //!   smaller input ([`shrink`]), the [`likelihood`] of a failure over time, its [`signature`], the
-//!   [`case_header`] of a saved run, the [`verdict`], and quiet [`panics`].
+//!   [`case_header`] of a saved run, the [`verdict`], the [`difference`] of rows, and quiet
+//!   [`panics`].
 
 // The lint cannot be allowed for a smaller scope than the crate.
 #![expect(clippy::disallowed_macros, reason = "`panics` keeps a message per thread, and prints")]
 
 pub mod case;
 pub mod case_header;
+pub mod difference;
 pub mod disk;
 pub mod failure;
 pub mod fault;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use stormglass_jvm::row_parts::{self, Parts, from_text};
+use stormglass_runner::difference::{RowDifference, add_up, count_rows, subtract};
 
 use crate::protocol::{HostFailure, HostedRow, WrittenFile};
 use crate::session::Session;
@@ -14,33 +15,18 @@ use crate::session::Session;
 pub(super) struct Bag(BTreeMap<String, i64>);
 
 impl Bag {
-    pub(super) fn add(&mut self, text: &str, copies: i64) {
-        let count = self.0.entry(text.into()).or_default();
-        *count += copies;
-        if *count == 0 {
-            self.0.remove(text);
-        }
-    }
-
     pub(super) fn size(&self) -> i64 {
         self.0.values().sum()
     }
 
-    /// Returns the copies that `other` lacks.
-    pub(super) fn without(&self, other: &Bag) -> Bag {
-        let mut rest = self.clone();
-        other.0.iter().for_each(|(text, copies)| rest.add(text, -copies));
-        rest.0.retain(|_, copies| *copies > 0);
-        rest
+    /// Returns each text once for each copy. A text that is only retracted has none.
+    fn copies(&self) -> impl Iterator<Item = &String> {
+        self.0.iter().flat_map(|(text, copies)| (0..*copies).map(move |_| text))
     }
 
-    /// Returns the number of copies whose text `other` does not have at all.
-    pub(super) fn foreign_to(&self, other: &Bag) -> i64 {
-        self.0
-            .iter()
-            .filter(|(text, _)| !other.0.contains_key(*text))
-            .map(|(_, copies)| copies)
-            .sum()
+    /// Compares the lines of files or tables, which have no retractions.
+    pub(super) fn compare<'a>(&'a self, expected: &'a Bag) -> RowDifference<&'a String> {
+        RowDifference::between(expected.copies(), self.copies(), |text| *text)
     }
 
     /// Counts the texts that are missing and those that are too many. Also returns the first of
@@ -48,12 +34,12 @@ impl Bag {
     pub(super) fn difference_from(&self, expected: &Bag) -> (String, Vec<(String, i64)>) {
         const MAX_TEXTS: usize = 50;
         let (mut counts, mut rows) = (Vec::new(), Vec::new());
-        for (texts, word, sign) in
-            [(expected.without(self), "missing", -1), (self.without(expected), "too many", 1)]
-        {
-            counts.extend((texts.size() > 0).then(|| format!("{} {word}", texts.size())));
-            let first = texts.0.into_iter().take(MAX_TEXTS);
-            rows.extend(first.map(|(text, copies)| (text, sign * copies)));
+        let surplus = subtract(&self.0, &expected.0);
+        for (word, sign) in [("missing", -1), ("too many", 1)] {
+            let texts = surplus.iter().filter(|(_, copies)| copies.signum() == sign);
+            let total: i64 = texts.clone().map(|(_, copies)| copies.abs()).sum();
+            counts.extend((total > 0).then(|| format!("{total} {word}")));
+            rows.extend(texts.take(MAX_TEXTS).map(|(text, copies)| (text.clone(), *copies)));
         }
         (counts.join(" and "), rows)
     }
@@ -61,9 +47,7 @@ impl Bag {
 
 impl<T: AsRef<str>> FromIterator<T> for Bag {
     fn from_iter<I: IntoIterator<Item = T>>(texts: I) -> Bag {
-        let mut bag = Bag::default();
-        texts.into_iter().for_each(|text| bag.add(text.as_ref(), 1));
-        bag
+        Bag(count_rows(texts.into_iter().map(|text| text.as_ref().into())))
     }
 }
 
@@ -118,7 +102,7 @@ pub(super) fn published_lines(files: &[WrittenFile], sink: usize) -> Option<Bag>
 pub(super) fn stages_files(files: &[WrittenFile], sink: usize) -> bool {
     let staged = files.iter().filter(|file| file.sink == Some(sink) && !file.is_committed);
     let staged: Bag = staged.flat_map(|file| &file.lines).flatten().collect();
-    published_lines(files, sink).is_some_and(|published| staged.without(&published).size() == 0)
+    published_lines(files, sink).is_some_and(|published| !staged.compare(&published).has_surplus())
 }
 
 #[derive(Debug)]
@@ -149,8 +133,7 @@ impl Results {
     /// Returns lines as the rows of sink 0.
     pub(super) fn of_lines(lines: &Bag) -> Results {
         let row = |text: &String| HostedRow { value: text.clone(), ..HostedRow::default() };
-        let rows = lines.0.iter().flat_map(|(text, copies)| vec![row(text); *copies as usize]);
-        Results::of_rows(rows.collect())
+        Results::of_rows(lines.copies().map(row).collect())
     }
 
     pub(super) fn rows(&self, sink: usize) -> impl Iterator<Item = &HostedRow> {
@@ -159,11 +142,9 @@ impl Results {
 
     /// Returns the rows of a sink that are not retracted, with `*` for each part in `left_out`.
     pub(super) fn table(&self, sink: usize, left_out: &Parts) -> Bag {
-        let mut table = Bag::default();
-        for row in self.rows(sink) {
-            table.add(&text_without(row, left_out), if row.retracts { -1 } else { 1 });
-        }
-        table
+        let change =
+            |row: &HostedRow| (text_without(row, left_out), if row.retracts { -1 } else { 1 });
+        Bag(add_up(self.rows(sink).map(change)))
     }
 
     /// Returns the parts of a sink in which alone it differs from a run with another clock and

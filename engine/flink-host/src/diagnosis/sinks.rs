@@ -59,8 +59,8 @@ impl SinkComparison<'_> {
     ) -> Result<Vec<Diagnosis>, HostFailure> {
         // A sink without a committer repeats lines also without zombies.
         let is_usual = |found: &Diagnosis| match found {
-            Diagnosis::Damage(damage) => {
-                damage.missing + damage.changed == 0 && !damage.has_committer
+            Diagnosis::Damage { counts, has_committer, .. } => {
+                counts.missing + counts.changed == 0 && !has_committer
             }
             _ => !matches!(found, Diagnosis::Undecided(_)),
         };
@@ -75,27 +75,25 @@ impl SinkComparison<'_> {
         if !self.judge_files(&files, evidence).iter().all(is_usual) {
             return Ok(diagnosis);
         }
-        let (remedy, output) = match self.has_table() {
-            true => ("let the table refuse an older version of a row", "Rows in its table"),
-            false => (
+        let remedy = match self.has_table() {
+            true => "let the table refuse an older version of a row",
+            false => {
                 "let each attempt write its own files (for a FileSink, use \
-                 OnCheckpointRollingPolicy)",
-                "Lines in its files",
-            ),
+                 OnCheckpointRollingPolicy)"
+            }
         };
         let cause = format!(
             "an old attempt wrote after its successor had started, as a paused or isolated worker \
              does; {remedy}, or exclude this with `--set topology.jar.zombies=false`"
         );
-        let (effect, rows) = match self.lines(&self.found.files).zip(self.lines(&files)) {
-            Some((found, right)) => {
-                let (difference, rows) = found.difference_from(&right);
-                (format!("{output}: {difference}"), rows)
+        let mistake = match self.lines(&self.found.files).zip(self.lines(&files)) {
+            Some((found, right)) => self.wrong_output(cause, &found, &right),
+            None => {
+                let effect = "One of its files is no longer text".into();
+                self.graph.mistake(self.operator(), cause, effect)
             }
-            None => ("One of its files is no longer text".into(), Vec::new()),
         };
-        let mistake = self.graph.mistake(self.operator(), cause, effect);
-        Ok(vec![Diagnosis::Mistake(Mistake { rows, ..mistake })])
+        Ok(vec![Diagnosis::Mistake(mistake)])
     }
 }
 

@@ -1,5 +1,7 @@
 //! The steps that lead to the first wrong output of an operator, for `explain`.
 
+use stormglass_runner::difference::RowDifference;
+
 use super::replay::{OperatorAt, OperatorTrace};
 use crate::input::EPOCH;
 use crate::protocol::{OperatorOutput, RestoreFrom, TaskAction};
@@ -49,15 +51,11 @@ pub(super) fn describe(
 /// Returns the outputs of a turn that `other` lacks.
 fn surplus<'a>(
     trace: &'a OperatorTrace,
-    other: &OperatorTrace,
+    other: &'a OperatorTrace,
     turn: usize,
 ) -> Vec<&'a OperatorOutput> {
-    let mut unmatched = Vec::from_iter(other.outputs_in(turn).map(|output| &output.text));
-    let is_surplus = |output: &&OperatorOutput| {
-        let index = unmatched.iter().position(|text| **text == output.text);
-        index.map(|index| unmatched.remove(index)).is_none()
-    };
-    trace.outputs_in(turn).filter(is_surplus).collect()
+    let (expected, found) = (other.outputs_in(turn), trace.outputs_in(turn));
+    RowDifference::between(expected, found, |output| &output.text).surplus().copied().collect()
 }
 
 fn of_key<'a>(

@@ -1,10 +1,11 @@
 //! The rows that a reader gets from the table of a sink.
 
 use stormglass_jvm::row_parts::Parts;
+use stormglass_runner::difference::AnomalyCounts;
 
 use super::causes::Evidence;
 use super::results::{Bag, Results};
-use super::{Diagnosis, LineDamage, Mistake, SinkComparison};
+use super::{Diagnosis, SinkComparison};
 use crate::graph::JobSinkKind;
 
 fn without(table: &Bag, parts: &Parts) -> Bag {
@@ -57,7 +58,7 @@ impl SinkComparison<'_> {
         }
         all.push(match twin {
             _ if found == calm => return all,
-            _ if appends && taken == taken_calmly && found.foreign_to(&calm) == 0 => {
+            _ if appends && taken == taken_calmly && found.compare(&calm).unexpected.is_empty() => {
                 self.table_damage(&found, &calm)
             }
             Some(twin) if found == twin => {
@@ -83,32 +84,21 @@ impl SinkComparison<'_> {
     }
 
     fn table_damage(&self, found: &Bag, right: &Bag) -> Diagnosis {
-        let (lacking, surplus) = (right.without(found).size(), found.without(right).size());
-        let changed = lacking.min(found.foreign_to(right));
-        let has_committer = self.kind() == JobSinkKind::Committing;
-        let cause = match has_committer {
-            true if lacking > changed => {
-                "after a restore it does not commit all rows that it takes"
-            }
+        let rows = found.compare(right);
+        let changed = rows.missing.len().min(rows.unexpected.len()) as u64;
+        let missing = rows.missing.len() as u64 - changed;
+        let repeated = rows.surplus().count() as u64 - changed;
+        let cause = match self.kind() == JobSinkKind::Committing {
+            true if missing > 0 => "after a restore it does not commit all rows that it takes",
             true => "it has committed rows that a restore gives it again",
-            false if lacking > changed => self.cause_of_damage(true),
+            false if missing > 0 => self.cause_of_damage(true),
             false if changed > 0 => {
                 "a restore repeats its writes or loses some; let each set the whole row of a \
                  primary key, and flush them at a checkpoint"
             }
             false => "a restore repeats its writes; let each set the whole row of a primary key",
         };
-        let (difference, rows) = found.difference_from(right);
-        let effect = format!("Rows in its table: {difference}");
-        let mistake = self.graph.mistake(self.operator(), cause.into(), effect);
-        Diagnosis::Damage(LineDamage {
-            sink: self.name().into(),
-            expected: right.size() as u64,
-            missing: (lacking - changed) as u64,
-            changed: changed as u64,
-            repeated: (surplus - changed) as u64,
-            has_committer,
-            mistake: Mistake { rows, ..mistake },
-        })
+        let counts = AnomalyCounts { expected: right.size() as u64, missing, changed, repeated };
+        self.damage(counts, self.wrong_output(cause.into(), found, right))
     }
 }

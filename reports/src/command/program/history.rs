@@ -162,8 +162,7 @@ pub(super) fn explanation(
         }
     }
     for sink in finding.iter().flat_map(|finding| &finding.sink) {
-        let surplus = sink.difference.repeated.iter().chain(&sink.difference.unexpected);
-        shown.extend(surplus.filter_map(|row| row.written).min());
+        shown.extend(sink.difference.surplus().filter_map(|row| row.written).min());
     }
     table(run, shown)
 }

@@ -76,6 +76,7 @@ pub(super) fn job(
             .into(),
         partitions: args.partitions.unwrap_or(DEFAULT_PARTITIONS),
         guarantee: serde_json::from_value(args.guarantee.clone().into())?,
+        allowed: Vec::new(),
         shapes: tables
             .chain(args.streams.iter().map(|sink| (sink.clone(), Shape::Stream)))
             .collect(),
@@ -164,9 +165,13 @@ pub(super) fn check_names(Testbed { job, reference, .. }: &Testbed) -> Result<()
     let sinks = &reference.run.sinks;
     storm::check_ignored(job, reference)?;
     storm::check_promise(job, reference)?;
-    if let Some(sink) = job.shapes.keys().find(|sink| !sinks.contains_key(*sink)) {
+    let mut named = job.shapes.keys().map(String::as_str).chain(job.allowed_sinks());
+    if let Some(sink) = named.find(|sink| !sinks.contains_key(*sink)) {
         let help = suggest(sink, sinks.keys().map(String::as_str), "sinks");
         return Err(format!("the program writes no rows to `{sink}`\nhelp: {help}").into());
+    }
+    if !job.allowed.is_empty() && reference.rules.is_empty() {
+        return Err("--allow has no effect, because no sink is compared\nhelp: remove it".into());
     }
     if (job.effects_file.is_some() || job.printed.is_some()) && !sinks.contains_key(EFFECTS) {
         let help = "check the file of --effects, or the text of --printed; --logs shows the output";

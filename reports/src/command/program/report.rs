@@ -72,7 +72,7 @@ impl<'a> ProgramReport<'a> {
 
     /// Returns the sentence of the verdict.
     pub(super) fn sentence(&self) -> String {
-        let JudgedRun { outcome, finding, doubt, .. } = self.run;
+        let JudgedRun { outcome, finding, doubt, allowed, .. } = self.run;
         let calm = if outcome.faults().next().is_none() { ", without any fault" } else { "" };
         let sentence = match (finding, doubt) {
             (Some(finding), _) => sentences::finding(finding) + calm,
@@ -86,7 +86,11 @@ impl<'a> ProgramReport<'a> {
                 let promises = if promises.is_empty() { "the promise" } else { &promises };
                 let (struck, planned) = (outcome.faults().count(), outcome.plan.faults.len());
                 let faults = plural(planned as u64, "fault");
-                format!("{promises}; {struck} of {faults} took effect")
+                let exceptions =
+                    String::from_iter(allowed.iter().map(|(sink, rule, count)| {
+                        format!("; allowed in `{sink}`: {count} {rule}")
+                    }));
+                format!("{promises}{exceptions}; {struck} of {faults} took effect")
             }
         };
         format!("{}: {sentence}", self.job.name)
@@ -199,7 +203,7 @@ impl<'a> ProgramReport<'a> {
     }
 
     pub(super) fn json(&self, page: &Page) -> Value {
-        let JudgedRun { outcome, finding, doubt, excused, account } = self.run;
+        let JudgedRun { outcome, finding, doubt, excused, allowed, account } = self.run;
         json!({
             "verdict": page.verdict.name(),
             "sentence": page.sentence,
@@ -209,6 +213,7 @@ impl<'a> ProgramReport<'a> {
             "finding": finding,
             "doubt": doubt,
             "excused": excused,
+            "allowed": allowed,
             "account": account,
             "deliveries": outcome.deliveries,
         })

@@ -8,7 +8,7 @@ use stormglass_api::value::Value;
 use stormglass_cluster::observation::step::TaskStep;
 use stormglass_scenarios::trace::difference::StepDivergence;
 use stormglass_studies::failure::explain::lives::wrong_tables;
-use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::expectations::WrongTable;
 use stormglass_verdict::finding::Finding;
 
 use super::{LifeWriter, event_time};
@@ -70,10 +70,10 @@ impl LifeWriter<'_> {
     }
 
     /// Returns the bolts before a wrong table, last first.
-    fn bolts_before(&self, table: &TableDifference) -> Vec<&str> {
+    fn bolts_before(&self, table: &WrongTable) -> Vec<&str> {
         let (topology, lineage) = (&self.trace.topology, &self.finder.lineage);
         // Of the inputs of a sink, only those count that have sent a wrong row.
-        let writes = table.surplus.iter().flat_map(|row| lineage.writes_of(table.component, row));
+        let writes = table.rows.surplus().flat_map(|row| lineage.writes_of(table.component, row));
         let sent = writes.filter_map(|at| self.trace.step(lineage.path_to(at).nth(1)?));
         let senders = BTreeSet::from_iter(sent.map(|step| topology.component_of(step.task).id));
         let (mut pending, mut bolts) = (vec![table.component], Vec::new());
@@ -93,7 +93,7 @@ impl LifeWriter<'_> {
     }
 
     /// Names the components that can have made a table wrong.
-    fn origin_of_rows(&self, table: &TableDifference) -> String {
+    fn origin_of_rows(&self, table: &WrongTable) -> String {
         let (wrong, unknown) = (table.component, self.bolts_before(table));
         let (name, bolt) =
             (self.names.title(self.names.component(wrong)), self.names.terms("bolt"));
@@ -102,7 +102,9 @@ impl LifeWriter<'_> {
             self.trace.full_at.is_none() && self.finder.of_wrong_row(wrong, row).events.is_empty()
         };
         match unknown.len() {
-            _ if table.surplus.is_empty() && table.missing.first().is_some_and(has_no_origin) => {
+            _ if !table.rows.has_surplus()
+                && table.rows.missing.first().is_some_and(has_no_origin) =>
+            {
                 "No source has emitted the values of the first missing row.".to_string()
             }
             0 => format!("No {bolt} before {name} differs from what the job defines."),
@@ -124,19 +126,19 @@ impl LifeWriter<'_> {
         sink.into_iter().flatten().map(|field| field.name.clone()).collect()
     }
 
-    fn table(&self, table: &TableDifference) -> Difference {
+    fn table(&self, table: &WrongTable) -> Difference {
         let component = self.names.component(table.component).to_string();
         let mut diff = TableDiff::of_sink(self.names.script, &component);
-        if let Some(row) = table.surplus.first().or(table.missing.first()) {
+        let surplus = table.rows.surplus().map(|row| (row, 1));
+        let rows = Vec::from_iter(surplus.chain(table.rows.missing.iter().map(|row| (row, -1))));
+        if let Some((row, _)) = rows.first() {
             diff.columns = self.columns(table.component, row);
         }
-        for (rows, copies) in [(&table.missing, -1), (&table.surplus, 1)] {
-            for row in rows {
-                diff.add(row.iter().map(|cell| self.value(cell)).collect(), copies);
-            }
+        for (row, copies) in &rows {
+            diff.add(row.iter().map(|cell| self.value(cell)).collect(), *copies);
         }
         // Rows of other inputs of the sink have other columns.
-        if table.missing.iter().chain(&table.surplus).any(|row| row.len() != diff.columns.len()) {
+        if rows.iter().any(|(row, _)| row.len() != diff.columns.len()) {
             diff.columns.clear();
         }
         let sentence = format!("The table of {} differs:", self.names.title(&component));

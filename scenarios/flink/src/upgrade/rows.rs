@@ -1,9 +1,10 @@
 //! The final rows of two versions of a script that both read the whole input.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use stormglass_api::value::Value;
 use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_runner::difference::RowDifference;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_plan::Script;
 use stormglass_sql_plan::physical::facts::PlannedSink;
@@ -50,19 +51,17 @@ impl RowChanges {
         let columns = names[1].iter().filter(|name| names[0].contains(name)).cloned().collect();
         let mut rows = RowChanges { columns, ..RowChanges::default() };
         let index = |all: &[String], name: &String| all.iter().position(|other| other == name);
-        let mut surplus = BTreeMap::<_, i64>::new();
-        for (side, sign) in [(0, -1), (1, 1)] {
+        let [old, new] = [0, 1].map(|side| {
             let shared = rows.columns.iter().filter_map(|name| index(&names[side], name));
             let shared = Vec::from_iter(shared);
-            for (row, times) in tables[side].iter().filter(|(_, times)| **times > 0) {
-                *surplus.entry(project(row, &shared)).or_default() += sign * times;
-                rows.totals[side] += *times as usize;
-            }
-        }
-        for (row, times) in surplus {
-            let list = if times < 0 { &mut rows.gone } else { &mut rows.added };
-            list.extend(std::iter::repeat_n(row, times.unsigned_abs() as usize));
-        }
+            let copies = tables[side].iter().flat_map(|(row, times)| (0..*times).map(move |_| row));
+            Vec::from_iter(copies.map(|row| project(row, &shared)))
+        });
+        rows.totals = [old.len(), new.len()];
+        let difference = RowDifference::between(old, new, Vec::clone);
+        rows.added = difference.surplus().cloned().collect();
+        rows.added.sort();
+        rows.gone = difference.missing;
         let key: Option<Vec<usize>> =
             key.and_then(|key| key.iter().map(|at| index(&rows.columns, &names[1][*at])).collect());
         let is_unique = |key: &Vec<usize>| {

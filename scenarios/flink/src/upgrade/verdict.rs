@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
+use stormglass_runner::difference::RowDifference;
 use stormglass_runner::verdict::{Verdict, decide};
 use stormglass_sim::settings::suggest;
 use stormglass_sql_plan::Script;
@@ -98,11 +99,9 @@ pub struct ChangeSample {
 
 /// Returns the changes of a sink that `others` lacks. The sample prefers new rows to retractions.
 fn surplus(sink: &str, own: &SinkChanges, others: &SinkChanges) -> ChangeSample {
-    let mut counts = BTreeMap::<_, i64>::new();
-    others.get(sink).into_iter().flatten().for_each(|row| *counts.entry(row).or_default() += 1);
-    let mut rows = Vec::from_iter(own.get(sink).into_iter().flatten());
-    // Each row of `others` cancels one equal row.
-    rows.retain(|row| *counts.entry(*row).and_modify(|left| *left -= 1).or_insert(-1) < 0);
+    let [others, own] = [others, own].map(|changes| changes.get(sink).into_iter().flatten());
+    let difference = RowDifference::between(others, own, |row| *row);
+    let mut rows = Vec::from_iter(difference.surplus());
     rows.sort_by_key(|row| row[0].as_str() == Some("-U"));
     let first = rows.iter().map(|row| row.iter().map(Value::unquoted).collect());
     ChangeSample { count: rows.len(), first: first.collect() }

@@ -42,9 +42,9 @@ fn the_last_digit_of_a_long_decimal_counts() {
     let long = row(&fields, [Value::Null, "1234567890123456789012.02".into(), Value::Null]);
     let twice = row(&fields, ["a".into(), Value::Null, Value::Null]);
     let difference = expected.compare(&[(long.clone(), 1), (twice, 3)].into());
-    assert_eq!(difference.missing, [("{\"price\":1234567890123456789012.01}".to_string(), 1)]);
-    assert_eq!(difference.unexpected, [(long.json(), 1)]);
-    assert_eq!(difference.repeated, [("{\"k\":\"a\"}".to_string(), 2)]);
+    assert_eq!(difference.missing, ["{\"price\":1234567890123456789012.01}"]);
+    assert_eq!(difference.unexpected, [long.json()]);
+    assert_eq!(difference.repeated, ["{\"k\":\"a\"}"; 2]);
 }
 
 #[test]
@@ -73,6 +73,6 @@ fn bare_values_are_compared_as_json_or_else_as_text() {
         (PublishedRow { values, fields: Arc::clone(&fields) }, 1)
     });
     let difference = expected.compare(&table.into());
-    assert_eq!(difference.missing, [(r#"{"value":"(glass, 1)"}"#.to_string(), 1)]);
+    assert_eq!(difference.missing, [r#"{"value":"(glass, 1)"}"#]);
     assert_eq!(difference.unexpected.len(), 1);
 }

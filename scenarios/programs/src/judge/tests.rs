@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stormglass_format::allowance::FateRule;
 use stormglass_sim::time::Instant;
 
 use super::Doubt;
-use crate::job::{Executable, Guarantee, ProgramJob};
+use crate::job::{Executable, Guarantee, ProgramJob, check_allowance};
 use crate::outcome::{Deliveries, Ending, ProgramOutcome, Standing};
 use crate::plan::ProgramPlan;
 use crate::reference::{Reference, ReferenceRuns};
@@ -20,6 +21,7 @@ fn job(guarantee: Guarantee) -> ProgramJob {
         instances: 2,
         partitions: 3,
         guarantee: Some(guarantee),
+        allowed: Vec::new(),
         shapes: BTreeMap::new(),
         ignored: Vec::new(),
         effects_file: None,
@@ -94,6 +96,53 @@ fn each_guarantee_permits_its_own_difference() {
     assert_eq!(holds(Guarantee::AtLeastOnce), [false, true]);
     assert_eq!(holds(Guarantee::AtMostOnce), [true, false]);
     assert_eq!(holds(Guarantee::ExactlyOnce), [false, false]);
+}
+
+fn allowing(guarantee: Guarantee, rows: [&str; 4], entry: &str) -> Reference {
+    Reference { allowed: vec![entry.into()], ..learn(guarantee, rows) }
+}
+
+#[test]
+fn an_allowance_accepts_only_its_own_rule_sink_and_number() {
+    let (lost, changed, repeated) = ("a:x,1", "a:z,1 b:y,2", "a:x,1 a:x,2 a:x,3 b:y,4");
+    let passes = |guarantee, entry| {
+        let reference = allowing(guarantee, COPY, entry);
+        [lost, changed, repeated].map(|rows| verdict(&reference, rows, 1) == "holds")
+    };
+    for (entry, expected) in [
+        ("missing-rows", [true, false, false]),
+        ("missing-rows=50%", [true, false, false]),
+        ("missing-rows=49%", [false; 3]),
+        ("changed-rows", [false, true, false]),
+        ("repeated-rows:out=2", [false, false, true]),
+        ("repeated-rows=1", [false; 3]),
+        ("repeated-rows:other", [false; 3]),
+    ] {
+        assert_eq!(passes(Guarantee::ExactlyOnce, entry), expected, "{entry}");
+    }
+    assert_eq!(passes(Guarantee::AtLeastOnce, "repeated-rows=1"), [false; 3]);
+}
+
+#[test]
+fn an_allowed_change_does_not_hide_the_loss_of_another_key() {
+    let reference = allowing(Guarantee::ExactlyOnce, COPY, "changed-rows");
+    assert_ne!(verdict(&reference, "a:x,1 c:y,2", 1), "holds");
+}
+
+#[test]
+fn allowed_rows_are_reported_and_do_not_end_a_run_earlier() {
+    let reference = allowing(Guarantee::ExactlyOnce, COPY, "missing-rows");
+    assert_eq!(reference.standing(&run("a:x,1", 0)), Standing::Different);
+    let allowed = reference.judge(run("a:x,1", 0)).allowed;
+    assert_eq!(allowed, [("out".to_string(), FateRule::MissingRows, 1)]);
+}
+
+#[test]
+fn only_the_rules_for_rows_can_be_allowed() {
+    assert_eq!(check_allowance("repeated-rows:out=2%"), Ok(()));
+    for entry in ["late-rows", "ttl", "missing-rows=few"] {
+        assert!(check_allowance(entry).is_err_and(|error| error.contains(entry)), "{entry}");
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stormglass_format::allowance::FateRule;
 use stormglass_sim::time::Span;
 
 use super::account::Account;
@@ -162,10 +163,10 @@ pub(super) fn settle_batches(
             mistakes.push(Mistake::new(kind, trace.topology.component(task), evidence.into()));
         }
     }
-    mistakes.retain(|mistake| match promise {
-        Some(Guarantee::AtLeastOnce) => mistake.kind != MistakeKind::BatchCountedTwice,
-        Some(Guarantee::AtMostOnce) => mistake.kind == MistakeKind::BatchCountedTwice,
-        _ => true,
+    mistakes.retain(|mistake| {
+        let is_repeat = mistake.kind == MistakeKind::BatchCountedTwice;
+        let rule = if is_repeat { FateRule::RepeatedRows } else { FateRule::MissingRows };
+        !promise.is_some_and(|guarantee| rule.is_permitted_by(guarantee))
     });
     mistakes
 }

@@ -9,6 +9,7 @@ use stormglass_reference::dataflow::last_write_wins;
 use stormglass_reference_sql::meaning::RowCounts;
 use stormglass_reference_sql::run_oracle::comparison::Processing;
 use stormglass_reference_sql::table_input::{InputGaps, Removal};
+use stormglass_runner::difference::{count_rows, subtract};
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{Finding, WrongRows};
 use stormglass_verdict::report::Findings;
@@ -104,12 +105,11 @@ fn expected_rows(
 
 /// Returns the surplus of each row whose number differs by more than the guarantee allows.
 fn wrong_rows(expected: Vec<Vec<Value>>, found: &RowCounts, processing: Processing) -> RowCounts {
-    let mut wrong = found.clone();
-    expected.into_iter().for_each(|row| *wrong.entry(row).or_default() -= 1);
+    let mut wrong = subtract(found, &count_rows(expected));
     wrong.retain(|row, surplus| match processing {
         Processing::RepeatsRows => *surplus < 0 || found.get(row) == Some(surplus),
         Processing::LosesRows => *surplus > 0,
-        Processing::ExactlyOnce | Processing::Inexact => *surplus != 0,
+        Processing::ExactlyOnce | Processing::Inexact => true,
     });
     wrong
 }

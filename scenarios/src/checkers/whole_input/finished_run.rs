@@ -19,9 +19,10 @@ use stormglass_reference_sql::meaning::{ClockRange, RowCounts};
 use stormglass_reference_sql::run_oracle::comparison::Processing;
 use stormglass_reference_sql::run_oracle::disturbances::{RecordsBySpout, WaitingKeys};
 use stormglass_reference_sql::table_input::{InputGaps, Removal};
+use stormglass_runner::difference::RowDifference;
 use stormglass_sim::time::Span;
 use stormglass_verdict::checks::Skipped;
-use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::expectations::WrongTable;
 use stormglass_verdict::finding::UserText;
 use stormglass_verdict::report::Findings;
 
@@ -424,7 +425,7 @@ pub(super) fn abstained(reason: String) -> Skipped {
     Skipped::Abstained { reason: UserText(reason) }
 }
 
-/// Keeps the expected and the actual count of each wrong row, if a trace needs them.
+/// Keeps the wrong rows of a sink, if a trace needs them.
 pub(super) fn keep_difference(
     findings: &mut Findings,
     sink: &Component,
@@ -432,9 +433,10 @@ pub(super) fn keep_difference(
     found: &RowCounts,
 ) {
     let Some(kept) = &mut findings.expected else { return };
-    let copies = surplus.iter().map(|(row, surplus)| {
+    let mut rows = RowDifference::default();
+    for (row, surplus) in surplus {
         let actual = found.get(row).copied().unwrap_or(0);
-        (row.clone(), [actual - surplus, actual])
-    });
-    kept.sinks.push(TableDifference::new(sink.id, copies));
+        rows.add(row.clone(), actual - surplus, actual);
+    }
+    kept.sinks.push(WrongTable { component: sink.id, rows });
 }

@@ -15,20 +15,18 @@ use stormglass_reference_sql::meaning::{
 use stormglass_reference_sql::run_oracle::comparison::{
     InputComparison, PlanCheck, Processing, SinkRun, split_off_orphans,
 };
-use stormglass_reference_sql::run_oracle::deviations::{
-    Deviation, DeviationCause, FinalTable, subtract,
-};
+use stormglass_reference_sql::run_oracle::deviations::{Deviation, DeviationCause, FinalTable};
 use stormglass_reference_sql::run_oracle::disturbances::LateInputs;
 use stormglass_reference_sql::run_oracle::on_flink::PossibleRules;
 use stormglass_reference_sql::run_oracle::{JobOracle, SinkOracle};
 use stormglass_reference_sql::schedule::BoltRule;
 use stormglass_reference_sql::table_input::ReadOrder;
+use stormglass_runner::difference::{AnomalyCounts, subtract};
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{Finding, UserText, WrongRows};
 use stormglass_verdict::report::Findings;
 
 use super::finished_run::{FinishedRun, abstained, keep_difference};
-use crate::outcome::fates::SinkDamage;
 use crate::outcome::results::ResultFacts;
 
 /// Number of records on which the plan of a large run is checked.
@@ -157,7 +155,7 @@ impl<'a> SqlCheck<'a> {
         let deduplicated = self.run.deduplicated_table(oracle, sink);
         let exact = lasting.or(deduplicated.as_ref());
         let table = exact.or(visible.as_ref()).ok_or(Skipped::AlreadyDecided)?;
-        let replayed = visible.as_ref().filter(|visible| !visible.differing_rows(table).is_empty());
+        let replayed = visible.as_ref().filter(|visible| !visible.has_rows_of(table));
         let rules = self.rules_before(sink);
         // A large run that has kept only a checksum is repeated if its rows are needed.
         if let Some(prefix) = &self.prefix {
@@ -269,7 +267,7 @@ impl<'a> SqlCheck<'a> {
         oracle: &SinkOracle,
         seen: &RowCounts,
         deviations: &mut Vec<Deviation>,
-    ) -> Result<SinkDamage, Skipped> {
+    ) -> Result<AnomalyCounts, Skipped> {
         let mut gaps = self.run.gaps(sink);
         gaps.removed.clear();
         let oracle = self.oracle.with_gaps(oracle, gaps).ok_or(Skipped::InputRemoved)?;
@@ -284,8 +282,7 @@ impl<'a> SqlCheck<'a> {
         rows.retain(|row, copies| *copies > 0 && (is_open || seen[row] > *copies));
         let (repeated, expected) = (total(&rows, 1), total(seen, 1) + missing - surplus);
         deviations.extend(Deviation::new(&oracle, DeviationCause::RepeatedOutputs, rows));
-        let cause = Some("a restart has continued at the auto-committed offsets".into());
-        Ok(SinkDamage { expected, missing, changed: surplus - repeated, repeated, cause })
+        Ok(AnomalyCounts { expected, missing, changed: surplus - repeated, repeated })
     }
 
     fn is_own(&self, input: &ReadPartition<'_>) -> bool {

@@ -60,7 +60,9 @@ pub(crate) fn add_stuck_rows(
     let fate = Fate::new(FateRule::StuckWatermark, FateEffect::Pending, &sink, rows);
     // The same rows can wait for several sources.
     if outcome.fates.rules.iter().all(|known| known.rule != fate.rule || known.place != sink) {
-        outcome.fates.add(scenario, Fate { among: all, detail: Some(cause), ..fate });
+        outcome
+            .fates
+            .add(&scenario.allow_hazards, Fate { among: all, detail: Some(cause), ..fate });
     }
 }
 

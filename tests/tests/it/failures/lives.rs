@@ -104,9 +104,12 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
         }
         traced += 1;
         if lives::wrong_tables(trace, &outcome).is_empty() {
-            for table in trace.tables.iter().filter(|table| !table.is_empty()) {
+            for table in trace.tables.iter().filter(|table| !table.rows.is_empty()) {
                 let name = &topology.component(table.component).name;
-                complain(format!("{name}: {:?}", [table.missing.first(), table.surplus.first()]));
+                complain(format!(
+                    "{name}: {:?}",
+                    [table.rows.missing.first(), table.rows.surplus().next()]
+                ));
             }
         }
         let finders = Vec::from_iter(&finders);

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::topology::{ReadPartition, Topology, WholeInput};
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::{HazardKind, PlanHazard};
+use stormglass_runner::difference::{add_up, count_rows, subtract};
 use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_plan::physical::build_job;
@@ -18,7 +19,7 @@ use stormglass_sql_plan::relation::determinism::unstable_results;
 use stormglass_sql_plan::relation::{Operator, Relation};
 
 use super::deviations::{
-    Attribution, Deviation, DeviationCause, FinalTable, identifying_columns, stable_part, subtract,
+    Attribution, Deviation, DeviationCause, FinalTable, identifying_columns, stable_part,
     unstable_columns, withdraw,
 };
 use super::disturbances::{Disturbances, LateInputs, RecordsBySpout, RetractionTrace, WaitingKeys};
@@ -500,7 +501,7 @@ impl<'a> InputComparison<'a> {
         let mut query = SinkQuery::new(&build_job("", &job).ok()?, &sink.plan);
         query.gaps.clone_from(&sink.query.gaps);
         let intended = self.evaluate(&query).ok()?;
-        let rows = subtract(&example_table(meaning), &example_table(&intended));
+        let rows = subtract(&count_rows(meaning.rows()), &count_rows(intended.rows()));
         let deviation = Deviation::new(sink, self.cause_in_table(kind, sink, table), rows);
         deviation.filter(|_| !intended.difference(found).is_empty())
     }
@@ -537,19 +538,10 @@ fn stable_difference(
     other: &RowCounts,
     unstable: &BTreeSet<usize>,
 ) -> RowCounts {
-    let (mut firsts, mut rows) = (BTreeMap::new(), RowCounts::new());
-    for (row, copies) in subtract(found, other) {
-        let first = firsts.entry(stable_part(&row, unstable)).or_insert(row);
-        *rows.entry(first.clone()).or_default() += copies;
-    }
-    rows.retain(|_, copies| *copies != 0);
-    rows
-}
-
-fn example_table(meaning: &Meaning) -> RowCounts {
-    let mut table = RowCounts::new();
-    meaning.rows().into_iter().for_each(|row| *table.entry(row).or_default() += 1);
-    table
+    let mut firsts = BTreeMap::new();
+    add_up(subtract(found, other).into_iter().map(|(row, copies)| {
+        (firsts.entry(stable_part(&row, unstable)).or_insert(row).clone(), copies)
+    }))
 }
 
 fn filters_by_chance(part: &Relation) -> bool {

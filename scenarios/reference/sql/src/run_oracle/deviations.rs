@@ -91,16 +91,6 @@ pub struct FinalTable {
     pub early_retractions: RowCounts,
 }
 
-/// Returns the copies that `found` has more (above 0) or less than `expected`.
-pub fn subtract(found: &RowCounts, expected: &RowCounts) -> RowCounts {
-    let mut surplus = found.clone();
-    for (row, copies) in expected {
-        *surplus.entry(row.clone()).or_default() -= copies;
-    }
-    surplus.retain(|_, copies| *copies != 0);
-    surplus
-}
-
 /// Returns the columns in which a differing row equals the disturbed one: those of the sink's key,
 /// if it has one, that are never open.
 pub(super) fn identifying_columns(sink: &SinkOracle, meaning: &Meaning) -> Vec<usize> {

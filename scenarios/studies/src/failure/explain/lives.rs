@@ -21,7 +21,7 @@ use stormglass_scenarios::trace::difference::shown_values;
 use stormglass_scenarios::trace::{Concern, Focus, TRACED_ROWS, Trace, TraceEvent};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
-use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::expectations::WrongTable;
 use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation};
 use stormglass_verdict::layout::ClusterLayout;
 use stormglass_verdict::pending::Pending;
@@ -97,10 +97,10 @@ pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
     focus.values.extend(
         first.filter(|change| change.at > full_at).map(|change| fingerprint(&change.row.values)),
     );
-    for table in wrong_tables(trace, outcome) {
-        focus.values.extend(table.surplus.iter().map(|row| fingerprint(row)));
+    for WrongTable { rows, .. } in wrong_tables(trace, outcome) {
+        focus.values.extend(rows.surplus().map(|row| fingerprint(row)));
         // No step emits a missing row, but its key is among its values.
-        let missing = table.missing.iter().skip(table.surplus.len());
+        let missing = rows.missing.iter().skip(rows.surplus().count());
         focus.keys.extend(missing.flatten().map(Value::unquoted));
     }
     if is_too_brief || focus != setup.focus {
@@ -128,25 +128,16 @@ pub fn run_focused(mut setup: Setup) -> RunOutcome {
 }
 
 /// Returns the tables that differ from their references or expected rows, upstream ones first.
-pub fn wrong_tables(trace: &Trace, outcome: &RunOutcome) -> Vec<TableDifference> {
+pub fn wrong_tables(trace: &Trace, outcome: &RunOutcome) -> Vec<WrongTable> {
     let from_file = |violation: &Violation| {
         let Finding::RowsDiffer { sink, difference, .. } = &violation.finding else { return None };
         let rows = outcome.rows.iter().find(|rows| rows.sink == sink.0)?;
-        let published = BTreeMap::from_iter(
-            rows.counts()
-                .into_iter()
-                .map(|(row, copies)| (row.json(), (row.values.to_vec(), copies))),
-        );
-        let row = |(json, times): &(String, u64), sign: i64| {
-            let (values, found) =
-                published.get(json).cloned().unwrap_or_else(|| (parse_row(json, &rows.fields), 0));
-            let expected = found + sign * *times as i64;
-            (values, [expected, found])
-        };
-        let missing = difference.missing.iter().map(|text| row(text, 1));
-        let surplus =
-            difference.unexpected.iter().chain(&difference.repeated).map(|text| row(text, -1));
-        Some(TableDifference::new(trace.topology.find(&sink.0)?.id, missing.chain(surplus)))
+        let published = rows.counts().into_keys().map(|row| (row.json(), row.values.to_vec()));
+        let published = BTreeMap::from_iter(published);
+        let rows = difference.map(|json| {
+            published.get(json).cloned().unwrap_or_else(|| parse_row(json, &rows.fields))
+        });
+        Some(WrongTable { component: trace.topology.find(&sink.0)?.id, rows })
     };
     trace.tables.iter().cloned().chain(outcome.violations().iter().filter_map(from_file)).collect()
 }
@@ -532,12 +523,12 @@ impl<'a> LifeFinder<'a> {
     fn add_wrong_rows(&self, clues: &mut Clues) {
         let tables = wrong_tables(self.lineage.trace, self.outcome);
         let Some(table) = tables.first() else { return };
-        for row in table.surplus.first().into_iter().chain(table.missing.first()) {
+        for row in table.rows.surplus().take(1).chain(table.rows.missing.first()) {
             let (steps, has_more) = self.around_row(table.component, row);
             clues.context.extend(steps);
             clues.is_partial |= has_more;
         }
-        clues.is_guess = table.surplus.is_empty();
+        clues.is_guess = !table.rows.has_surplus();
     }
 
     /// Returns the steps in which the first difference shows, and the watermarks before them.

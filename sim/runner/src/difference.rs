@@ -1,0 +1,137 @@
+//! The difference between two multisets of rows, for every checker that compares outputs.
+//!
+//! A multiset is a list of rows, or a map from each row to its number of copies. That number is
+//! negative for a row that was retracted more often than added.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+#[cfg(test)]
+mod tests;
+
+/// The rows that were found more or less often than expected. Each copy is listed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowDifference<Row> {
+    pub missing: Vec<Row>,
+    /// Further copies of expected rows.
+    pub repeated: Vec<Row>,
+    /// Copies of rows that are not expected at all.
+    pub unexpected: Vec<Row>,
+}
+
+/// The numbers of wrong rows of a sink, to which guarantees and allowances apply.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AnomalyCounts {
+    /// Number of expected rows, to which an allowed share refers.
+    pub expected: u64,
+    pub missing: u64,
+    pub changed: u64,
+    pub repeated: u64,
+}
+
+/// Adds up the copies of equal rows. No number in the result is 0.
+pub fn add_up<Row: Ord>(rows: impl IntoIterator<Item = (Row, i64)>) -> BTreeMap<Row, i64> {
+    let mut sums = BTreeMap::new();
+    for (row, copies) in rows {
+        *sums.entry(row).or_default() += copies;
+    }
+    sums.retain(|_, copies| *copies != 0);
+    sums
+}
+
+/// Returns the number of copies of each row.
+pub fn count_rows<Row: Ord>(rows: impl IntoIterator<Item = Row>) -> BTreeMap<Row, i64> {
+    add_up(rows.into_iter().map(|row| (row, 1)))
+}
+
+/// Returns the copies that `found` has more (above 0) or less than `expected`.
+pub fn subtract<Row: Ord + Clone>(
+    found: &BTreeMap<Row, i64>,
+    expected: &BTreeMap<Row, i64>,
+) -> BTreeMap<Row, i64> {
+    let mut surplus = found.clone();
+    for (row, copies) in expected {
+        *surplus.entry(row.clone()).or_default() -= copies;
+    }
+    surplus.retain(|_, copies| *copies != 0);
+    surplus
+}
+
+/// Returns each run of equal rows as one row with its number of copies.
+pub fn with_copies<Row: PartialEq>(rows: &[Row]) -> impl Iterator<Item = (&Row, i64)> {
+    rows.chunk_by(Row::eq).map(|equal| (&equal[0], equal.len() as i64))
+}
+
+impl<Row> Default for RowDifference<Row> {
+    fn default() -> Self {
+        RowDifference { missing: Vec::new(), repeated: Vec::new(), unexpected: Vec::new() }
+    }
+}
+
+impl<Row: Clone> RowDifference<Row> {
+    /// Compares two lists, in which rows with the same `identity` count as equal. Surplus rows are
+    /// in the order of `found`, and missing rows in the order of their identities.
+    pub fn between<Identity: Ord>(
+        expected: impl IntoIterator<Item = Row>,
+        found: impl IntoIterator<Item = Row>,
+        identity: impl Fn(&Row) -> Identity,
+    ) -> Self {
+        let mut unmatched = BTreeMap::<_, Vec<Row>>::new();
+        for row in expected {
+            unmatched.entry(identity(&row)).or_default().push(row);
+        }
+        let mut difference = Self::default();
+        for row in found {
+            match unmatched.get_mut(&identity(&row)).map(Vec::pop) {
+                Some(Some(_)) => {}
+                Some(None) => difference.repeated.push(row),
+                None => difference.unexpected.push(row),
+            }
+        }
+        difference.missing = unmatched.into_values().flatten().collect();
+        difference
+    }
+
+    /// Adds one distinct row, given its expected and its actual number of copies.
+    pub fn add(&mut self, row: Row, expected: i64, found: i64) {
+        let list = match expected {
+            _ if found < expected => &mut self.missing,
+            0 => &mut self.unexpected,
+            _ => &mut self.repeated,
+        };
+        list.extend(std::iter::repeat_n(row, found.abs_diff(expected) as usize));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.missing.is_empty() && !self.has_surplus()
+    }
+
+    pub fn has_surplus(&self) -> bool {
+        self.surplus().next().is_some()
+    }
+
+    /// Returns the unexpected rows, and then the repeated ones.
+    pub fn surplus(&self) -> impl Iterator<Item = &Row> {
+        self.unexpected.iter().chain(&self.repeated)
+    }
+
+    /// Converts each row.
+    pub fn map<Other>(&self, convert: impl Fn(&Row) -> Other) -> RowDifference<Other> {
+        let [missing, repeated, unexpected] = [&self.missing, &self.repeated, &self.unexpected]
+            .map(|rows| rows.iter().map(&convert).collect());
+        RowDifference { missing, repeated, unexpected }
+    }
+
+    /// Counts the wrong rows among `expected` ones. Each unexpected row is a changed one, and takes
+    /// the place of one missing row with the same `key`.
+    pub fn counts<Key: Ord>(&self, expected: u64, key: impl Fn(&Row) -> Key) -> AnomalyCounts {
+        let by_key = RowDifference::between(&self.missing, &self.unexpected, |row| key(row));
+        AnomalyCounts {
+            expected,
+            missing: by_key.missing.len() as u64,
+            changed: self.unexpected.len() as u64,
+            repeated: self.repeated.len() as u64,
+        }
+    }
+}
