@@ -32,7 +32,7 @@ download_jars() (
   scratch=$(mktemp -d)
   trap 'rm -rf "$scratch"' EXIT
   write_pom >"$scratch/pom.xml"
-  MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn --quiet --batch-mode --strict-checksums \
+  mvn --quiet --batch-mode --strict-checksums \
     --file "$scratch/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy >&2 || exit
   for index in "${!jar_files[@]}"; do
     sum=$(sha256sum <"$scratch/$index.jar")
