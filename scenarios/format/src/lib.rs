@@ -41,6 +41,7 @@ mod validation;
 pub mod vertices;
 pub mod yaml;
 
+pub use scenario::fault_overrides;
 pub use validation::PlanCache;
 pub use validation::sample::{SampleMeter, SampleSize};
 pub use validation::unused_keys::UnusedKeys;

@@ -97,6 +97,7 @@ pub use fault::action::{
 };
 pub use fault::chaos::{ChaosSpec, Generator};
 pub use fault::event::{EventKind, EventSubject};
+pub use fault::line::fault_overrides;
 pub use fault::phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub(crate) use fault::target::unknown_name;
 pub use fault::target::{Actor, Role, Target};

@@ -55,6 +55,8 @@ pub(crate) fn annotated_schema(registry: &Registry) -> Json {
     let mut schema = Schema::try_from(schema).expect("it is an object");
     RecursiveTransform(adapt_to_toml).transform(&mut schema);
     let mut schema = schema.to_value();
+    // A fault can also be a line.
+    schema["properties"]["fault"]["items"]["type"] = json!(["object", "string"]);
     add_storm_defaults(&mut schema["properties"]["cluster"]["properties"]);
     schema
 }

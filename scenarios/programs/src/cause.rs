@@ -117,7 +117,7 @@ impl Cause {
             deliveries.skipped > calm.deliveries.skipped || !skips(run).is_subset(&skips(calm));
         // A program that copies timestamps also writes equal records after a second delivery.
         let loses_answers = |(index, _): (usize, _)| {
-            matches!(run.plan.faults[index].kind, FaultKind::Reset | FaultKind::Partition)
+            matches!(run.plan.faults[index].kind, FaultKind::BreakConnections | FaultKind::Isolate)
         };
         let is_undercount = rule.only_grows && has_lower_value(difference, &rule.left_out);
         if !difference.missing.is_empty() && has_skipped {

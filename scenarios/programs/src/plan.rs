@@ -1,13 +1,14 @@
-//! All that varies between the runs of a job. Faults have the syntax of those of a protocol.
+//! All that varies between the runs of a job. Faults are written as for every kind of job.
 //!
 //! Their times count from the start of the input. A fault `on` a point strikes when the broker has
-//! handled that request and has not answered it: `reset any at 2s on produce` loses an answer.
+//! handled that request and has not answered it: `break-connections any on produce` loses an answer.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stormglass_kafka_wire::events::BrokerEvent;
-use stormglass_runner::fault::{FaultKind, ProtocolFault};
+use stormglass_runner::fault::FaultKind::{self, *};
+use stormglass_runner::fault::ProtocolFault;
 use stormglass_sim::draw::{Draw, RandomStream};
-use stormglass_sim::settings::suggest;
+use stormglass_sim::settings::{TreeNode, suggest};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::job::{MAX_INSTANCES, ProgramJob};
@@ -15,10 +16,11 @@ use crate::outcome::ProgramOutcome;
 
 /// The target that stands for the first instance that passes the point, or that runs.
 const ANY: &str = "any";
-const KINDS: [FaultKind; 6] = {
-    use FaultKind::*;
-    [Crash, DiskLoss, Pause, Partition, Reset, Command]
-};
+/// The faults that a Kafka application supports.
+pub const KAFKA_FAULTS: &[FaultKind] =
+    &[Crash, WipeAndRejoin, Pause, Isolate, BreakConnections, Command];
+/// The faults that a Storm topology supports. `crash` stands for `crash-machine` there.
+pub const STORM_FAULTS: &[FaultKind] = &[Crash, CrashMachine, Pause, Isolate, BreakConnections];
 /// `SIGTERM` and a new start; a further instance; `SIGTERM` without a new start.
 pub(crate) const STOP: &str = "stop";
 pub(crate) const ADD: &str = "add";
@@ -31,8 +33,17 @@ pub(crate) const STORM_POINTS: [&str; 4] = ["emit", "ack", "update", "store"];
 /// The first of these points after an idle time is the spout's. So a fault may let some pass.
 const MAX_NTH: u64 = 4;
 /// The kinds and commands that seeds draw.
-const DRAWN: [&str; 9] =
-    ["crash", "reset", "pause", STOP, "crash", "disk-loss", "partition", ADD, REMOVE];
+const DRAWN: [(FaultKind, &str); 9] = [
+    (Crash, ""),
+    (BreakConnections, ""),
+    (Pause, ""),
+    (Command, STOP),
+    (Crash, ""),
+    (WipeAndRejoin, ""),
+    (Isolate, ""),
+    (Command, ADD),
+    (Command, REMOVE),
+];
 const ENUMERATED_KINDS: usize = 4;
 const FAULTS_PER_SEED: u64 = 3;
 /// One seed of this many gets its input at once.
@@ -80,12 +91,21 @@ fn read_faults<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<ProtocolFault>,
     lines.iter().map(|line| parse_fault(line).map_err(serde::de::Error::custom)).collect()
 }
 
-/// Reads a fault of a program.
+/// Reads a fault line of a Kafka application or a Storm topology.
 ///
 /// # Errors
-/// If a word is invalid, or the fault is one that a program cannot get.
+/// As [`read_fault`].
 pub fn parse_fault(text: &str) -> Result<ProtocolFault, String> {
-    let fault = ProtocolFault::parse(text)?;
+    read_fault(&text.into(), &[KAFKA_FAULTS, &[CrashMachine]].concat())
+}
+
+/// Reads a `[[fault]]` table or a fault line. `kinds` is [`KAFKA_FAULTS`] or [`STORM_FAULTS`].
+///
+/// # Errors
+/// If a key or value is invalid, or an application does not support the fault.
+pub fn read_fault(written: &TreeNode, kinds: &[FaultKind]) -> Result<ProtocolFault, String> {
+    let fault = ProtocolFault::read(written, kinds)?;
+    let text = written.as_text().map_or(fault.to_string(), String::from);
     let check = |word: &str, known: &[&str], plural| match known.contains(&word) {
         true => Ok(()),
         false => Err(format!(
@@ -93,13 +113,12 @@ pub fn parse_fault(text: &str) -> Result<ProtocolFault, String> {
             suggest(word, known.to_vec(), plural)
         )),
     };
-    check(fault.kind.name(), &KINDS.map(|kind| kind.name()), "kinds of fault")?;
     fault
         .point
         .iter()
         .try_for_each(|point| check(point, &[&POINTS[..], &STORM_POINTS].concat(), "points"))?;
     check(&fault.peers, &["all"], "peers")?;
-    if fault.kind == FaultKind::Command {
+    if fault.kind == Command {
         check(&fault.command, &[STOP, ADD, REMOVE], "commands")?;
     }
     if target(&fault).is_none() {
@@ -128,6 +147,13 @@ pub(crate) fn point(event: &BrokerEvent) -> Option<&'static str> {
     }
 }
 
+impl ProgramJob {
+    /// Returns the faults that this job supports.
+    pub fn fault_kinds(&self) -> &'static [FaultKind] {
+        if self.storm.is_some() { STORM_FAULTS } else { KAFKA_FAULTS }
+    }
+}
+
 impl ProgramPlan {
     /// Returns the plan of a seed without faults.
     pub(crate) fn calm(job: &ProgramJob, seed: u64) -> ProgramPlan {
@@ -151,16 +177,17 @@ impl ProgramPlan {
         {
             return Err(format!("fault `{fault}`: there is no such instance; raise --instances"));
         }
-        let fits = |fault: &&ProtocolFault| match job.storm {
-            Some(_) => ![FaultKind::DiskLoss, FaultKind::Command].contains(&fault.kind),
-            None => fault.point.as_deref().is_none_or(|point| POINTS.contains(&point)),
-        };
-        if let Some(fault) = self.faults.iter().find(|fault| !fits(fault)) {
-            return Err(format!(
-                "fault `{fault}`: only a topology has the points `{}`, and it gets no `disk-loss` \
-                 or `command`",
-                STORM_POINTS.join("`, `")
-            ));
+        for fault in &self.faults {
+            // A case is read before the kind of its job is known.
+            read_fault(&fault.to_string().into(), job.fault_kinds())?;
+            if let Some(point) = fault.point.as_deref()
+                && job.storm.is_none()
+                && STORM_POINTS.contains(&point)
+            {
+                return Err(format!(
+                    "fault `{fault}`: only a Storm topology has the point `{point}`"
+                ));
+            }
         }
         let is_valid = (1..=job.instances).contains(&self.instances)
             && self.partitions == job.partitions
@@ -183,12 +210,11 @@ impl ProgramPlan {
         let busy = if is_burst { Some(Span::ZERO) } else { calm.busy_time() };
         let window = busy.unwrap_or(timing.input).clamp(Span::millis(10), timing.input);
         let mut kinds = DRAWN.to_vec();
-        kinds.retain(|kind| !job.has_fixed_port() || ![ADD, REMOVE].contains(kind));
-        kinds
-            .retain(|kind| job.storm.is_none() || !["disk-loss", STOP, ADD, REMOVE].contains(kind));
+        kinds.retain(|(_, command)| !job.has_fixed_port() || ![ADD, REMOVE].contains(command));
+        kinds.retain(|(kind, _)| job.fault_kinds().contains(kind));
         let first_kind = kinds[seed as usize % ENUMERATED_KINDS];
         // After orderly faults no record need come again, so that sums are compared too.
-        kinds.retain(|kind| first_kind != STOP || [STOP, ADD, REMOVE].contains(kind));
+        kinds.retain(|(kind, _)| first_kind.1 != STOP || *kind == Command);
         let all = Vec::from_iter(calm.points.iter().copied());
         let frequent = Vec::from_iter(all.iter().copied().filter(|it| !POINTS[4..].contains(it)));
         let mut faults = Vec::new();
@@ -196,7 +222,7 @@ impl ProgramPlan {
         let count =
             if job.storm.is_some() { random.between(1, FAULTS_PER_SEED) } else { FAULTS_PER_SEED };
         for number in 0..count {
-            let (kind, point) = if number == 0 {
+            let ((kind, command), point) = if number == 0 {
                 let pair = (seed % (ENUMERATED_KINDS * frequent.len().max(1)) as u64) as usize;
                 (first_kind, frequent.get(pair / ENUMERATED_KINDS))
             } else {
@@ -205,14 +231,14 @@ impl ProgramPlan {
                 (kind, all.get(random.below(all.len() as u64 + 2) as usize))
             };
             let mut millis = |most: Span| Span::millis(random.between(1, most.as_millis() as u64));
-            let at = millis(window);
-            let what = match kind {
-                "crash" | "disk-loss" => format!("{kind} {ANY} for {}", millis(Span::secs(3))),
-                "pause" | "partition" => format!("{kind} {ANY} for {}", millis(timing.outage)),
-                "reset" => format!("{kind} {ANY}"),
-                command => format!("command {ANY} with {command}"),
+            let mut fault = ProtocolFault::new(kind, ANY);
+            fault.at = Instant::ZERO + millis(window);
+            fault.duration = match kind {
+                Crash | WipeAndRejoin => millis(Span::secs(3)),
+                Pause | Isolate => millis(timing.outage),
+                _ => Span::ZERO,
             };
-            let mut fault = parse_fault(&format!("{what} at {at}")).expect("the words are valid");
+            fault.command = command.to_string();
             fault.point = point.map(ToString::to_string);
             if point.is_some_and(|point| STORM_POINTS.contains(point)) {
                 fault.nth = random.between(1, MAX_NTH);

@@ -4,7 +4,7 @@ use stormglass_instances::interface::Instances;
 use stormglass_instances::jvm::JvmPool;
 use stormglass_instances::processes::ProcessRun;
 use stormglass_jvm::row_parts::CLOCK_SHIFT;
-use stormglass_runner::fault::ProtocolFault;
+use stormglass_runner::fault::{FaultKind, ProtocolFault};
 use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::shrink::{Search, ShrinkBudget, ShrinkProgress};
 use stormglass_runner::signature::Signature;
@@ -179,10 +179,17 @@ impl Testbed {
     pub fn plan(&self, seed: u64, faults: Option<&[ProtocolFault]>) -> ProgramPlan {
         let is_in_step = self.reference.run.plan.is_in_step;
         let calm = ProgramPlan { is_in_step, ..ProgramPlan::calm(&self.job, seed) };
-        match faults {
+        let mut plan = match faults {
             Some(faults) => ProgramPlan { faults: faults.to_vec(), ..calm },
             None => calm.draw(&self.job, &self.reference.run),
+        };
+        // A Storm worker crashes only with its machine, and reports name the fault that happens.
+        for fault in &mut plan.faults {
+            if self.job.storm.is_some() && fault.kind == FaultKind::Crash {
+                fault.kind = FaultKind::CrashMachine;
+            }
         }
+        plan
     }
 
     /// # Errors

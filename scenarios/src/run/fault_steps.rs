@@ -2,10 +2,10 @@
 
 use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::{Among, PowerDomain, Role, Shape, Shutdown, Ways};
+use stormglass_runner::fault::clock_step;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::fault::{
-    Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, PowerLoss,
-    partition,
+    Break, DiskFailure, Fault, Impairment, Links, MessageAction, Party, PowerLoss, partition,
 };
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::machine::Domain;
@@ -359,10 +359,4 @@ fn partition_links(shape: Shape, group: &[MachineId]) -> Links {
         Shape::Bridge => partition::bridge(half, group[0], other),
         Shape::MajoritiesRing => partition::majorities_ring(group),
     }
-}
-
-/// Converts a signed duration into a clock step.
-const fn clock_step(SignedSpan(nanos): SignedSpan) -> ClockStep {
-    let span = Span::nanos(nanos.unsigned_abs());
-    if nanos < 0 { ClockStep::Back(span) } else { ClockStep::Forward(span) }
 }

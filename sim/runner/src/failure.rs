@@ -137,7 +137,12 @@ fn simplified(fault: &ProtocolFault) -> impl Iterator<Item = ProtocolFault> {
         |fault| rounded(&mut fault.at.0, 2),
         |fault| rounded(&mut fault.duration.0, 1),
         |fault| rounded(&mut fault.duration.0, 2),
-        |fault| rounded(&mut fault.by.0, 1),
+        |fault| {
+            let mut step = fault.step.0.unsigned_abs();
+            rounded(&mut step, 1);
+            fault.step.0 = fault.step.0.signum() * step as i64;
+            rounded(&mut fault.late.0, 1);
+        },
         |fault| rounded(&mut fault.after.0, 2),
     ];
     changes

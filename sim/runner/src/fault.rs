@@ -1,17 +1,24 @@
-//! Faults of a user's protocol, as data and as one line of text.
+//! Faults of a user's protocol or application. Their names and keys are those of scenarios.
 //!
-//! `plan` draws the faults of a seed, `roster` finds their targets, and `inject` applies them.
+//! [`line`](mod@line) parses the one-line form for all kinds of job. For protocols, `plan` draws
+//! the faults of a seed, `roster` finds their targets, and `inject` applies them.
 
 use std::fmt;
 
-use stormglass_sim::settings::suggest;
+use stormglass_sim::fault::ClockStep;
+use stormglass_sim::settings::{SettingsError, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::{Names, Share, Text};
+use stormglass_sim::units::{Drift, Names, Share, SignedSpan, Text};
+
+use self::line::error;
 
 pub(crate) mod declared;
 pub(crate) mod inject;
+pub mod line;
 pub(crate) mod plan;
 pub(crate) mod roster;
+#[cfg(test)]
+mod tests;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Names)]
@@ -20,66 +27,70 @@ pub enum FaultKind {
     /// The process dies and restarts. The page cache survives.
     Crash,
     /// The machine dies and restarts. Data that is not synced may be lost or torn.
-    PowerLoss,
+    CrashMachine,
     /// The process handles no event, as in a long garbage collection.
     Pause,
     /// No packet passes between the target and its peers.
-    Partition,
-    /// No packet passes from the target to its peers. The other direction works.
+    Isolate,
+    /// No packet passes from the target to its peers, nor back if it is `symmetric`. Seeds draw
+    /// only one direction.
     Cut,
-    /// A share of the packets from the target to its peers is lost.
-    Loss,
+    /// A share of the packets between the target and its peers is lost.
+    LosePackets,
     /// A share of those messages arrives twice. The copy is late, and passes later cuts.
-    Duplicate,
+    DuplicatePackets,
     /// A share of those packets is late, so that messages overtake each other.
-    Delay,
+    ReorderPackets,
     /// The connections between the target and its peers are reset.
-    Reset,
-    /// The wall clock steps forward, and back at the end.
-    ClockAhead,
-    /// The wall clock steps back, and forward at the end.
-    ClockBehind,
-    /// Disk operations take 20 times as long.
+    BreakConnections,
+    /// The wall clock jumps. If the fault has a duration, the jump is undone at its end.
+    StepClock,
+    /// Disk operations take longer; 20 times by default.
     SlowDisk,
     /// The process receives a command of its operator.
     Command,
-    /// Both clocks run faster than true time. Not drawn by default.
-    ClockDrift,
+    /// Both clocks run faster or slower than true time. Not drawn by default.
+    DriftClock,
     /// Writes and syncs fail. Not drawn by default.
     DiskError,
     /// A power loss after which the disk is empty. Not drawn by default.
-    DiskLoss,
+    WipeAndRejoin,
     /// One bit of a file flips. Not drawn by default.
-    BitRot,
+    Rot,
 }
 
 impl FaultKind {
     /// Whether the target goes down.
     pub const fn kills(self) -> bool {
-        matches!(self, FaultKind::Crash | FaultKind::PowerLoss | FaultKind::DiskLoss)
+        matches!(self, FaultKind::Crash | FaultKind::CrashMachine | FaultKind::WipeAndRejoin)
     }
 
-    /// Returns the words of its parameters.
-    pub(crate) const fn words(self) -> &'static [&'static str] {
+    /// Returns the keys of its table, starting with that of the target.
+    pub(crate) const fn keys(self) -> &'static [&'static str] {
         use FaultKind::*;
         match self {
-            Crash | PowerLoss | Pause | SlowDisk | DiskError | DiskLoss => &["for"],
-            Partition => &["from", "for"],
-            Cut => &["to", "for"],
-            Loss => &["to", "for", "rate"],
-            Duplicate => &["to", "for", "rate", "after", "by"],
-            Delay => &["to", "for", "rate", "by"],
-            Reset => &["to"],
-            ClockAhead | ClockBehind => &["for", "by"],
-            ClockDrift => &["for", "rate"],
-            Command => &["with"],
-            BitRot => &[],
+            Crash | CrashMachine | WipeAndRejoin => &["who", "down"],
+            Pause | DiskError => &["who", "for"],
+            Isolate => &["who", "from", "for"],
+            Cut => &["from", "to", "for", "symmetric"],
+            LosePackets => &["who", "to", "for", "ways", "share"],
+            DuplicatePackets => &["who", "to", "for", "ways", "share", "after", "late"],
+            ReorderPackets => &["who", "to", "for", "ways", "share", "late"],
+            BreakConnections => &["who", "to", "how"],
+            StepClock | DriftClock => &["who", "for", "by"],
+            SlowDisk => &["who", "for", "factor"],
+            Command => &["who", "with"],
+            Rot => &["who"],
         }
     }
 
-    fn is_optional(self, word: &str) -> bool {
-        ["on", "nth", "from", "to", "after"].contains(&word)
-            || (self, word) == (FaultKind::Duplicate, "by")
+    fn is_optional(self, key: &str) -> bool {
+        match key {
+            "from" => self == FaultKind::Isolate,
+            "late" => self == FaultKind::DuplicatePackets,
+            "for" => self == FaultKind::StepClock,
+            _ => ["to", "symmetric", "ways", "after", "how", "factor"].contains(&key),
+        }
     }
 
     pub(crate) fn reaches_spared(self) -> bool {
@@ -87,8 +98,26 @@ impl FaultKind {
     }
 
     pub(crate) fn has_peers(self) -> bool {
-        matches!(self.words(), ["from" | "to", ..])
+        matches!(self.keys(), [_, "from" | "to", ..])
     }
+}
+
+/// Directions of a machine's links.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a way", plural = "ways")]
+pub enum Ways {
+    /// Incoming and outgoing traffic.
+    Both,
+    /// Outgoing traffic.
+    Out,
+    /// Incoming traffic.
+    In,
+}
+
+/// Converts a signed duration into a clock step.
+pub const fn clock_step(SignedSpan(nanos): SignedSpan) -> ClockStep {
+    let span = Span::nanos(nanos.unsigned_abs());
+    if nanos < 0 { ClockStep::Back(span) } else { ClockStep::Forward(span) }
 }
 
 /// The faults that a seed may draw.
@@ -102,12 +131,23 @@ pub struct FaultBudget {
     pub down: usize,
     /// Groups that get only commands and faults of the network, such as an outside service.
     pub spared: Vec<&'static str>,
+    /// Whether `step-clock` may step forward; true by default.
+    pub forward_steps: bool,
+    /// Whether `step-clock` may step back; true by default.
+    pub backward_steps: bool,
 }
 
 impl Default for FaultBudget {
     fn default() -> Self {
-        let kinds = FaultKind::ALL.iter().copied().filter(|kind| *kind < FaultKind::ClockDrift);
-        FaultBudget { kinds: kinds.collect(), faults: 12, down: usize::MAX, spared: Vec::new() }
+        let kinds = FaultKind::ALL.iter().copied().filter(|kind| *kind < FaultKind::DriftClock);
+        FaultBudget {
+            kinds: kinds.collect(),
+            faults: 12,
+            down: usize::MAX,
+            spared: Vec::new(),
+            forward_steps: true,
+            backward_steps: true,
+        }
     }
 }
 
@@ -122,8 +162,12 @@ impl FaultBudget {
 pub(crate) const ALL: &str = "all";
 /// Maximum of each time in a fault, so that sums cannot overflow.
 const MAX_TIME: Span = Span::hours(24 * 365);
+/// Maximum slowdown of a clock, as in scenarios.
+const MIN_DRIFT: Drift = Drift(-500_000);
+/// Maximum slowdown of a disk, as in scenarios.
+const MAX_FACTOR: u32 = 10_000;
 
-/// A planned fault: `power-loss leader at 2s on sync nth 3 for 500ms`.
+/// A planned fault: `crash-machine leader at 2s on sync nth 3 down 500ms`.
 ///
 /// Targets and peers are lists with commas. An item is `all`, a process, a group, or a role, which
 /// means the process that took it last. `NAME#2` is the second of a group or of a role's holders,
@@ -139,19 +183,27 @@ pub struct ProtocolFault {
     /// `on`: the fault waits until a target passes this point for the `nth` time.
     pub point: Option<String>,
     pub nth: u64,
-    /// `for`.
+    /// `for` or `down`.
     pub duration: Span,
-    pub rate: Share,
+    /// The directions of the links, seen from the target. A cut that is not `symmetric` has `Out`.
+    pub ways: Ways,
+    pub share: Share,
     /// The fixed delay of a copy.
     pub after: Span,
-    /// The step of a clock, or the maximum random delay of a packet.
-    pub by: Span,
+    /// The maximum random delay of a packet.
+    pub late: Span,
+    /// `by` of `step-clock`.
+    pub step: SignedSpan,
+    /// `by` of `drift-clock`.
+    pub drift: Drift,
+    pub factor: u32,
     /// `with`: a text without spaces.
     pub command: String,
 }
 
 impl ProtocolFault {
-    pub(crate) fn new(kind: FaultKind, target: &str) -> ProtocolFault {
+    /// Creates a fault at time zero, whose other keys have their defaults or are zero.
+    pub fn new(kind: FaultKind, target: &str) -> ProtocolFault {
         ProtocolFault {
             kind,
             target: target.to_string(),
@@ -160,70 +212,134 @@ impl ProtocolFault {
             point: None,
             nth: 1,
             duration: Span::ZERO,
-            rate: Share(0),
+            ways: Ways::Both,
+            share: Share(0),
             after: Span::ZERO,
-            by: Span::ZERO,
+            late: Span::ZERO,
+            step: SignedSpan(0),
+            drift: Drift(0),
+            factor: 20,
             command: String::new(),
         }
     }
 
-    /// Reads the text that `Display` writes.
+    /// Reads the line that `Display` writes.
     ///
     /// # Errors
-    /// If a word is unknown, repeated or missing, or a value is invalid.
+    /// As [`ProtocolFault::read`].
     pub fn parse(text: &str) -> Result<ProtocolFault, String> {
-        Self::from_words(&Vec::from_iter(text.split_whitespace()))
-            .map_err(|problem| format!("fault `{text}`: {problem}"))
+        Self::read(&text.into(), FaultKind::ALL)
     }
 
-    fn from_words(words: &[&str]) -> Result<ProtocolFault, String> {
-        fn value<T: Text>(text: &str) -> Result<T, String> {
-            T::parse(text).map_err(|error| format!("{}; {}", error.message, error.help))
-        }
-        let ([[kind, target], pairs @ ..], []) = words.as_chunks() else {
-            return Err("write a kind, a target, and pairs of a word and a value, as in \
-                `crash server-1 at 2s for 500ms`"
-                .to_string());
+    /// Reads a `[[fault]]` table or a line, for a job that supports these `kinds`.
+    ///
+    /// # Errors
+    /// If the action is not supported, a key is unknown, repeated or missing, or a value is
+    /// invalid. The message quotes the fault.
+    pub fn read(written: &TreeNode, kinds: &[FaultKind]) -> Result<ProtocolFault, String> {
+        let names = Vec::from_iter(kinds.iter().map(|kind| kind.name()));
+        let find_kind = |name: &str| line::find_action(name, &names).map(|index| kinds[index]);
+        let table = match written.as_text() {
+            Some(text) => line::to_table(
+                text,
+                |name| Ok(find_kind(name)?.keys().to_vec()),
+                &["at", "on.event", "on.nth", "on.since"],
+            ),
+            None => Ok(written.clone()),
         };
-        let mut fault = ProtocolFault::new(value(kind)?, target);
-        let mut unused = [&["at", "on", "nth"], fault.kind.words()].concat();
-        for [word, text] in pairs {
-            let Some(index) = unused.iter().position(|other| other == word) else {
-                return Err(format!(
-                    "unexpected `{word}`; {}",
-                    suggest(word, unused, "possible words")
-                ));
-            };
-            match unused.remove(index) {
-                "at" => fault.at = value(text)?,
-                "on" => fault.point = Some(text.to_string()),
-                "nth" => fault.nth = value(text)?,
-                "for" => fault.duration = value(text)?,
-                "rate" => fault.rate = value(text)?,
-                "after" => fault.after = value(text)?,
-                "by" => fault.by = value(text)?,
-                "with" => fault.command = text.to_string(),
-                _ => fault.peers = text.to_string(),
+        table.and_then(|table| Self::from_table(&table, find_kind)).map_err(|error| {
+            let separator = if error.help.is_empty() { "" } else { "; " };
+            format!("fault `{}`: {error}{separator}{}", line::to_word(written), error.help)
+        })
+    }
+
+    fn from_table(
+        table: &TreeNode,
+        find_kind: impl Fn(&str) -> Result<FaultKind, SettingsError>,
+    ) -> Result<ProtocolFault, SettingsError> {
+        let (triggers, actions): (Vec<_>, Vec<_>) =
+            table.as_table()?.iter().partition(|entry| ["at", "on"].contains(&&*entry.key));
+        let ([trigger], [action]) = (&triggers[..], &actions[..]) else {
+            return Err(error("a fault has either `at` or `on`, one action, and no other key", ""));
+        };
+        let kind = find_kind(&action.key)?;
+        let mut fault = ProtocolFault::new(kind, "");
+        fault.set_all(&action.value, kind.keys(), |key| kind.is_optional(key))?;
+        if trigger.key == "at" {
+            fault.set(trigger)?;
+        } else {
+            fault.set_all(&trigger.value, &["event", "nth", "since"], |key| key != "event")?;
+        }
+        let step = Span(fault.step.0.unsigned_abs());
+        let times = [Span(fault.at.0), fault.duration, fault.after, fault.late, step];
+        let problem = if times.iter().any(|time| *time > MAX_TIME) {
+            "a time is at most one year"
+        } else if fault.nth == 0 {
+            "`nth` must be at least 1"
+        } else if !(1..=MAX_FACTOR).contains(&fault.factor) {
+            "`factor` must be from 1 to 10000"
+        } else if fault.drift < MIN_DRIFT {
+            "`by` must be at least -50%"
+        } else {
+            return Ok(fault);
+        };
+        Err(error(problem, ""))
+    }
+
+    /// Sets the entries of a table that may have `keys`.
+    fn set_all(
+        &mut self,
+        table: &TreeNode,
+        keys: &[&str],
+        is_optional: impl Fn(&str) -> bool,
+    ) -> Result<(), SettingsError> {
+        for entry in table.as_table()? {
+            if !keys.contains(&&*entry.key) {
+                return Err(entry.unknown(keys));
             }
+            self.set(entry)?;
         }
-        if let Some(word) = unused.iter().find(|word| !fault.kind.is_optional(word)) {
-            return Err(format!("`{word}` and its value are missing"));
+        match keys.iter().find(|key| !is_optional(key) && table.get(key).is_none()) {
+            Some(key) => Err(SettingsError::missing_key(0..0, key)),
+            None => Ok(()),
         }
-        if fault.nth == 0 || fault.nth > 1 && fault.point.is_none() {
-            return Err("`nth` counts the point that `on` names, from 1".to_string());
+    }
+
+    fn set(&mut self, TreeEntry { key, value, .. }: &TreeEntry) -> Result<(), SettingsError> {
+        let word = line::to_word(value);
+        // Cases and reports have the fault as a line.
+        if word.is_empty() || word.contains(char::is_whitespace) {
+            return Err(error(format!("`{key}` must be one word"), ""));
         }
-        if Span(fault.at.0).max(fault.duration).max(fault.after).max(fault.by) > MAX_TIME {
-            return Err("a time is at most one year".to_string());
+        match key.as_str() {
+            "at" | "since" => self.at = Instant::read(value)?,
+            "event" => self.point = Some(word),
+            "nth" => self.nth = u64::read(value)?,
+            "for" | "down" => self.duration = Span::read(value)?,
+            "ways" => self.ways = Ways::read(value)?,
+            "symmetric" => self.ways = if bool::read(value)? { Ways::Both } else { Ways::Out },
+            "share" => self.share = Share::read(value)?,
+            "after" => self.after = Span::read(value)?,
+            "late" => self.late = Span::read(value)?,
+            "by" if self.kind == FaultKind::StepClock => self.step = SignedSpan::read(value)?,
+            "by" => self.drift = Drift::read(value)?,
+            "factor" => self.factor = u32::read(value)?,
+            "with" => self.command = word,
+            "how" if word == "reset" => {}
+            "how" => return Err(error("this kind of job supports only `how reset`", "")),
+            key if key == self.kind.keys()[0] => self.target = word,
+            _ => self.peers = word,
         }
-        Ok(fault)
+        Ok(())
     }
 }
 
+/// Formats the fault as a line.
 impl fmt::Display for ProtocolFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind, self.target)?;
         if self.kind.has_peers() && self.peers != ALL {
-            write!(f, " {} {}", self.kind.words()[0], self.peers)?;
+            write!(f, " {} {}", self.kind.keys()[1], self.peers)?;
         }
         write!(f, " at {}", self.at)?;
         match (&self.point, self.nth) {
@@ -231,15 +347,25 @@ impl fmt::Display for ProtocolFault {
             (Some(point), 1) => write!(f, " on {point}")?,
             (Some(point), nth) => write!(f, " on {point} nth {nth}")?,
         }
-        self.kind.words().iter().try_for_each(|word| match *word {
-            "for" => write!(f, " for {}", self.duration),
-            "rate" => write!(f, " rate {}", self.rate.print()),
-            "after" if !self.after.is_zero() => write!(f, " after {}", self.after),
-            "by" if !self.by.is_zero() || !self.kind.is_optional(word) => {
-                write!(f, " by {}", self.by)
+        for key in self.kind.keys() {
+            let value = match *key {
+                "for" | "down" => self.duration.print(),
+                "ways" if self.ways != Ways::Both => self.ways.print(),
+                "symmetric" if self.ways != Ways::Both => "false".to_string(),
+                "share" => self.share.print(),
+                "after" => self.after.print(),
+                "late" => self.late.print(),
+                "by" if self.kind == FaultKind::StepClock => self.step.print(),
+                "by" => self.drift.print(),
+                "factor" => self.factor.print(),
+                "with" => self.command.clone(),
+                "how" => "reset".to_string(),
+                _ => continue,
+            };
+            if !self.kind.is_optional(key) || value != Span::ZERO.print() {
+                write!(f, " {key} {value}")?;
             }
-            "with" => write!(f, " with {}", self.command),
-            _ => Ok(()),
-        })
+        }
+        Ok(())
     }
 }

@@ -208,7 +208,7 @@ impl<M: UserMessage> Driver<M> {
             }
         }
         let ends = self.faults.iter().map(|fault| {
-            let delay = if fault.kind.has_peers() { fault.after + fault.by } else { Span::ZERO };
+            let delay = if fault.kind.has_peers() { fault.after + fault.late } else { Span::ZERO };
             fault.at + fault.duration + delay
         });
         self.advance(ends.fold(Instant::ZERO + self.system.duration, Instant::max))?;

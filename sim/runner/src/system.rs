@@ -206,7 +206,7 @@ impl<M: UserMessage> System<M> {
         self.case.bugs.contains(name)
     }
 
-    /// Adds a [fault](ProtocolFault) to every seed: `crash server at 1s for 200ms`.
+    /// Adds a [fault](ProtocolFault) to every seed: `crash server at 1s down 200ms`.
     pub fn fault(&mut self, text: &str) {
         match ProtocolFault::parse(text) {
             Ok(fault) => self.faults.push(fault),
@@ -218,7 +218,7 @@ impl<M: UserMessage> System<M> {
     pub fn ordered_links(&mut self) {
         let min = self.network.latency.shortest();
         self.network.latency = Latency::Uniform { min, max: min };
-        self.budget.without(&[FaultKind::Duplicate, FaultKind::Delay]);
+        self.budget.without(&[FaultKind::DuplicatePackets, FaultKind::ReorderPackets]);
     }
 
     /// Declares a role, such as `leader`. Half of the faults aim at the holders of roles.

@@ -201,15 +201,15 @@ impl Plan {
         let (NetworkModel { loss_ppm, duplicate_ppm, late_ppm, late, .. }, end) =
             (self.network, self.end);
         let network = [
-            (loss_ppm, "loss all".to_string()),
-            (duplicate_ppm, "duplicate all".to_string()),
-            (late_ppm, format!("duplicate all by {late}")),
-            (late_ppm, format!("delay all by {late}")),
+            (loss_ppm, "lose-packets all".to_string()),
+            (duplicate_ppm, "duplicate-packets all".to_string()),
+            (late_ppm, format!("duplicate-packets all late {late}")),
+            (late_ppm, format!("reorder-packets all late {late}")),
         ];
         let network = network
             .iter()
             .filter(|entry| entry.0 > 0)
-            .map(|(ppm, fault)| format!("{fault} at 0s for {end} rate {ppm}ppm"));
+            .map(|(ppm, fault)| format!("{fault} at 0s for {end} ways out share {ppm}ppm"));
         network.chain((0..self.actions.len()).filter_map(|index| self.fault(index))).collect()
     }
 
@@ -244,12 +244,12 @@ impl Plan {
             }
             Action::Transfer { .. } => unreachable!("no scene transfers to a leader"),
             Action::Compact { target, bytes } => command(target, format!("compact:{bytes}")),
-            Action::Crash { target, down } => format!("power-loss {} for {down}", name(target)),
+            Action::Crash { target, down } => format!("crash-machine {} down {down}", name(target)),
             Action::CrashAt { target, at, nth, down } => {
-                format!("power-loss {} on {} nth {nth} for {down}", name(target), at.name())
+                format!("crash-machine {} on {} nth {nth} down {down}", name(target), at.name())
             }
             Action::IsolateAt { target, at, nth, during } => {
-                format!("partition {} on {} nth {nth} for {during}", name(target), at.name())
+                format!("isolate {} on {} nth {nth} for {during}", name(target), at.name())
             }
             Action::Pause { target, during } => format!("pause {} for {during}", name(target)),
             Action::SlowDisk { target, during } => {
@@ -262,14 +262,19 @@ impl Plan {
                     from.leader.map(|is_in| if is_in { "leader" } else { "-leader" }.to_string()),
                 );
                 side.first()?;
-                let kind = if both { "partition" } else { "cut" };
-                format!("{kind} {} for {}", side.join(","), until_healed(during))
+                format!("cut {} symmetric {both} for {}", side.join(","), until_healed(during))
             }
             Action::CutLink { from, to, during } => {
-                format!("cut {} to {} for {}", name(from), name(to), until_healed(during))
+                format!(
+                    "cut {} to {} symmetric false for {}",
+                    name(from),
+                    name(to),
+                    until_healed(during)
+                )
             }
             Action::Replay { to, during, after } => {
-                format!("duplicate all to {} for {during} rate 100% after {after}", name(to))
+                let copies = format!("ways out share 100% after {after}");
+                format!("duplicate-packets all to {} for {during} {copies}", name(to))
             }
             Action::Heal => return None,
         };

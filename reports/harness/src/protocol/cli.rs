@@ -102,7 +102,7 @@ struct Inputs {
     /// Switch a planted bug on; may be repeated
     #[arg(long, value_name = "NAME", help_heading = "Protocol")]
     bug: Vec<String>,
-    /// Inject only this fault, e.g. "crash server-1 at 2s for 500ms"; may be repeated
+    /// Inject only this fault, e.g. "crash server-1 at 2s down 500ms"; may be repeated
     #[arg(long, value_parser = ProtocolFault::parse, help_heading = heading::FAULTS)]
     fault: Vec<ProtocolFault>,
     /// Inject no fault

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use stormglass_runner::failure::repeat::{LikelyCause, RunDifference};
 use stormglass_runner::failure::{self, story};
-use stormglass_runner::fault::FaultKind;
 use stormglass_runner::outcome::{
     CheckCounts, CheckFailure, FailureEvidence, PROGRESS, ProtocolOutcome, ShownOperation,
 };
@@ -271,9 +270,9 @@ impl ProtocolReport<'_> {
                 let lost = self.outcome.effects[index].loses_data;
                 text + if lost { "; data that was not synced is lost" } else { "" }
             }
-            EntryKind::FaultEnds => match self.outcome.case.plan()[index].kind {
-                FaultKind::ClockAhead => "ends: the wall clock steps back".to_string(),
-                FaultKind::ClockBehind => "ends: the wall clock steps forward".to_string(),
+            EntryKind::FaultEnds => match self.outcome.case.plan()[index].step.0 {
+                1.. => "ends: the wall clock steps back".to_string(),
+                ..=-1 => "ends: the wall clock steps forward".to_string(),
                 _ => "ends".to_string(),
             },
             EntryKind::Starts if *number == 1 => "starts".to_string(),

@@ -104,8 +104,8 @@ fn wrong_uses_are_refused_with_a_remedy() {
     refused(nodes(|_| {}, work).bug("typo"), "`typo` is not a planted bug");
     for (fault, phrase) in [
         ("crash node-0 at 1s for 1s", "`node-0` does not exist"),
-        ("crash node at 1s", "`for` and its value are missing"),
-        ("crash node at 1s for 1s rate 5%", "unexpected `rate`"),
+        ("crash node at 1s", "the key `down` is missing"),
+        ("crash node at 1s for 1s rate 5%", "unknown key `rate`"),
         ("crash node at 1s for 1s on synk", "did you mean `sync`?"),
     ] {
         refused(nodes(move |system| system.fault(fault), work), phrase);

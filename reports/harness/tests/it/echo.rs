@@ -32,8 +32,8 @@ fn echoes_come_back() {
             Client(server, 0)
         });
         system.sometimes("late-echo");
-        system.fault("crash server at 1s for 500ms"); // Each seed adds faults of its own.
-        system.fault("partition client-1 from server at 3s for 2s");
+        system.fault("crash server at 1s down 500ms"); // Each seed adds faults of its own.
+        system.fault("isolate client-1 from server at 3s for 2s");
     };
     Harness::new("echo", echo).assert_holds(0..100);
 }

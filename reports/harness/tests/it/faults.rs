@@ -28,7 +28,7 @@ fn all_faults(system: &mut System<u64>) {
 fn medium_every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
     let (mut at_first_start, mut at_leader) = (0, 0);
     // The nodes have no stream to reset.
-    let mut kinds = BTreeSet::from([FaultKind::Reset]);
+    let mut kinds = BTreeSet::from([FaultKind::BreakConnections]);
     nodes(all_faults, gossip).for_each_run(0..300, &mut |run| {
         assert!(run.holds() && run.effects.len() <= 12, "{:?}", run.case);
         let mut down = Vec::new();
@@ -72,12 +72,15 @@ fn medium_a_journal_does_not_change_the_run() {
 #[test]
 fn cuts_block_the_links_that_they_name() {
     for (fault, expected) in [
-        ("cut leader", "21 23"),
-        ("cut !leader to leader", "12 32"),
-        ("cut node,-node-1 to node#1", "21 31"),
-        ("partition node-1,leader", "13 23 31 32"),
-        ("partition node-1 from node-3", "13 31"),
-        ("loss all to node-1 rate 100%", "21 31"),
+        ("cut leader symmetric false", "21 23"),
+        ("cut !leader to leader symmetric false", "12 32"),
+        ("cut node,-node-1 to node#1 symmetric false", "21 31"),
+        ("isolate node-1,leader", "13 23 31 32"),
+        ("isolate node-1 from node-3", "13 31"),
+        ("cut node-1 to node-3", "13 31"),
+        ("lose-packets all to node-1 ways out share 100%", "21 31"),
+        ("lose-packets node-1 ways in share 100%", "21 31"),
+        ("lose-packets node-1 to node-2 share 100%", "12 21"),
     ] {
         let describe = move |system: &mut System<u64>| {
             system.role("leader");
@@ -136,10 +139,9 @@ fn a_declared_command_or_fault_without_effect_leaves_a_campaign_unjudged() {
     assert_names(|system| system.command("node", "compact"), "the command `compact`");
     assert_names(|system| system.fault("crash node at 1s on sync for 1s"), "`crash node`");
     let rots_no_file = |system: &mut System<u64>| {
-        (system.budget.faults, system.budget.kinds) =
-            (4, vec![FaultKind::Crash, FaultKind::BitRot]);
+        (system.budget.faults, system.budget.kinds) = (4, vec![FaultKind::Crash, FaultKind::Rot]);
     };
-    assert_names(rots_no_file, "`bit-rot`");
+    assert_names(rots_no_file, "`rot`");
     let spares_all = |system: &mut System<u64>| {
         (system.budget.faults, system.budget.kinds) = (4, vec![FaultKind::Crash]);
         system.budget.spared = vec!["node"];

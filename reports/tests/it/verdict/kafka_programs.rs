@@ -90,7 +90,7 @@ fn mistakes_in_the_options_are_refused() {
     folder.write("in.jsonl", "a\n");
     let errors = [
         "--set input.rate=5/s",
-        "--fault 'bit-rot any at 1s'",
+        "--fault 'rot any at 1s'",
         "--fault 'crash any at 1s on comit for 1s'",
         "--key-field other=id",
         "--key-field in=id",

@@ -25,6 +25,7 @@ use stormglass_sql_plan::{
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::fault::line::expand_lines;
 use super::overrides::{Alternative, Override};
 use super::script::{ScenarioScript, flink_version, release_number};
 use super::topology::component::FunctionSpec;
@@ -683,8 +684,11 @@ impl ParsedFile {
     /// Returns the text's tree with the drawn alternatives and then the user's overrides applied.
     fn merged_tree(&self, drawn: &[&Alternative]) -> Result<TreeNode, SettingsError> {
         let mut tree = self.tree.clone();
+        // Lines become tables at once, so that an override such as `fault.1.at` finds its key.
+        expand_lines(&mut tree)?;
         for over in drawn.iter().map(|chosen| &chosen.overrides).chain(&self.overrides) {
             merge(&mut tree, over, "")?;
+            expand_lines(&mut tree)?;
         }
         Ok(tree)
     }
@@ -780,6 +784,13 @@ impl ParsedFile {
             return problem(&self.source).at(SourceLocation::from_range(&self.text, range));
         }
         let number = self.overrides.iter().position(|tree| tree.span.contains(&range.start));
+        if let Some(faults) = number.and_then(|at| self.overrides[at].find("fault"))
+            && let SettingsTree::List(faults) = &faults.tree
+            && let Some(line) =
+                faults.iter().find(|fault| fault.span == range).and_then(TreeNode::as_text)
+        {
+            return problem(&format!("fault `{line}`"));
+        }
         if let Some(origin) = number.and_then(|at| self.settings[at].origin.as_ref()) {
             return problem(origin);
         }

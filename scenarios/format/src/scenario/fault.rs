@@ -14,6 +14,7 @@ use crate::json;
 pub(super) mod action;
 pub(super) mod chaos;
 pub(super) mod event;
+pub(super) mod line;
 pub(super) mod phase;
 pub(super) mod target;
 pub(super) mod time;

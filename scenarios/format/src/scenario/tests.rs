@@ -9,6 +9,7 @@ use crate::{examples, json};
 mod actions;
 mod alternatives;
 mod control;
+mod fault_lines;
 mod interval;
 mod mistakes;
 mod operations;

@@ -22,7 +22,7 @@ pub(super) fn check(
     role: Role,
 ) -> Result<(), InvalidValue> {
     check_role(action.kind(), target, role)?;
-    check_downtime(action, role)?;
+    check_downtime(cluster, action, role)?;
     check_quantities(action)?;
     match action {
         Action::Partition { shape, among, .. } => {
@@ -60,9 +60,16 @@ fn check_role(kind: ActionKind, target: &Target, role: Role) -> Result<(), Inval
 }
 
 /// Checks that a crash sets `down` for every role except workers, which their supervisor restarts.
-fn check_downtime(action: &ActionSpec, role: Role) -> Result<(), InvalidValue> {
+/// For a worker, `down` can only repeat the supervisor's delay.
+fn check_downtime(
+    cluster: &ClusterSettings,
+    action: &ActionSpec,
+    role: Role,
+) -> Result<(), InvalidValue> {
     let (Action::Crash { down } | Action::CrashLoop { down, .. }) = action else { return Ok(()) };
+    let is_crash = action.kind() == ActionKind::Crash;
     match (down, role) {
+        (Some(down), Role::Worker) if is_crash && *down == cluster.restart_delay.into() => Ok(()),
         (Some(_), Role::Worker) => invalid(
             "down",
             "a worker is restarted by its supervisor",

@@ -147,7 +147,7 @@ impl Run<'_> {
     pub(super) fn strike_worker(&mut self, fault: usize, instance: usize) {
         let ProtocolFault { kind, duration, .. } = self.plan.faults[fault];
         match kind {
-            FaultKind::Crash => {
+            FaultKind::Crash | FaultKind::CrashMachine => {
                 self.kill_worker(instance);
                 self.inject_into_control(instance, |it| Fault::CrashMachine {
                     machine: it.machine,
@@ -158,7 +158,7 @@ impl Run<'_> {
                 self.inject_into_control(instance, |node| Fault::Pause { node, duration });
                 self.schedule(WORKER_TIMEOUT, Action::KillHung { fault, instance });
             }
-            FaultKind::Partition => self.inject_into_control(instance, |node| Fault::Cut {
+            FaultKind::Isolate => self.inject_into_control(instance, |node| Fault::Cut {
                 links: Links::Of(node.machine),
                 duration,
             }),

@@ -243,7 +243,7 @@ impl Run<'_> {
         let Some(due) = due else { return false };
         let index = self.armed.remove(due).fault;
         self.inject(index, instance);
-        self.plan.faults[index].kind == FaultKind::Reset
+        self.plan.faults[index].kind == FaultKind::BreakConnections
     }
 
     fn inject(&mut self, index: usize, mut instance: usize) {
@@ -264,10 +264,10 @@ impl Run<'_> {
         let state = &mut self.states[instance];
         state.is_struck = fault.kind.kills() || fault.kind == FaultKind::Command;
         match fault.kind {
-            FaultKind::Crash if self.job.storm.is_some() => {}
+            FaultKind::Crash | FaultKind::CrashMachine if self.job.storm.is_some() => {}
             FaultKind::Crash => self.kill(instance, Some(fault.duration), false),
-            FaultKind::DiskLoss => self.kill(instance, Some(fault.duration), true),
-            FaultKind::Reset => self.network.reset(instance),
+            FaultKind::WipeAndRejoin => self.kill(instance, Some(fault.duration), true),
+            FaultKind::BreakConnections => self.network.reset(instance),
             FaultKind::Command if fault.command == ADD => self.start(instance, false),
             FaultKind::Command => {
                 state.life = Life::Stopping { returns: fault.command != REMOVE };

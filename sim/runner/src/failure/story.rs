@@ -106,11 +106,12 @@ impl Selection<'_> {
         for (fault, effect) in outcome.case.plan().iter().zip(&outcome.effects) {
             let Some(at) = effect.at.filter(|at| *at <= failure.at) else { continue };
             self.whole.extend(effect.event);
-            if matches!(fault.kind, FaultKind::ClockAhead | FaultKind::ClockBehind) {
+            if fault.kind == FaultKind::StepClock {
                 // The wrong time may be stored, and used much later.
                 self.add_last_handler(&|entry| {
                     effect.processes.contains(&entry.process)
-                        && (at..at + fault.duration).contains(&entry.at)
+                        && entry.at >= at
+                        && (fault.duration.is_zero() || entry.at < at + fault.duration)
                         && entry.kind == EntryKind::Sends
                 });
             }

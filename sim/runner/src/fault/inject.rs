@@ -1,44 +1,44 @@
 //! Translates a planned fault into the simulator's faults.
 
-use stormglass_sim::fault::{Break, ClockStep, DiskFailure, Fault, Impairment, Links, Party};
+use stormglass_sim::fault::{Break, DiskFailure, Fault, Impairment, Links, Party};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::net::Latency;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::SignedSpan;
 
 use crate::fault::roster::address;
-use crate::fault::{FaultKind, ProtocolFault};
-
-const SLOW_DISK_FACTOR: u32 = 20;
+use crate::fault::{FaultKind, ProtocolFault, Ways, clock_step};
 
 /// Returns the faults with which `fault` begins.
 pub(crate) fn beginning(fault: &ProtocolFault, targets: &[usize], peers: &[usize]) -> Vec<Fault> {
-    let ProtocolFault { kind, duration, by, rate, .. } = *fault;
+    let ProtocolFault { kind, duration, ways, late, share, .. } = *fault;
     if !kind.has_peers() {
         return targets.iter().flat_map(|process| at_process(fault, *process)).collect();
     }
     // The targets of a cut stay connected to each other, unless they are all peers, too.
-    let is_side = matches!(kind, FaultKind::Partition | FaultKind::Cut)
+    let is_side = matches!(kind, FaultKind::Isolate | FaultKind::Cut)
         && peers.iter().any(|peer| !targets.contains(peer));
     let peers = peers.iter().filter(|peer| !is_side || !targets.contains(peer));
     let machine = |process: &usize| address(*process).machine;
     let pairs = peers.flat_map(|to| targets.iter().map(move |from| (machine(from), machine(to))));
-    let back = pairs.clone().filter(|_| kind == FaultKind::Partition).map(|(from, to)| (to, from));
-    let links = Links::Pairs(pairs.clone().chain(back).collect());
+    let outgoing = pairs.clone().filter(|_| ways != Ways::In);
+    let incoming = pairs.clone().filter(|_| ways != Ways::Out).map(|(from, to)| (to, from));
+    let links = Links::Pairs(outgoing.chain(incoming).collect());
     let none = Impairment::default();
     let impairment = match kind {
-        FaultKind::Loss => Impairment { loss_ppm: rate.0, ..none },
-        FaultKind::Duplicate => Impairment {
-            duplicate_ppm: rate.0,
+        FaultKind::LosePackets => Impairment { loss_ppm: share.0, ..none },
+        FaultKind::DuplicatePackets => Impairment {
+            duplicate_ppm: share.0,
             duplicate_after: fault.after,
-            duplicate_delay: by,
+            duplicate_delay: late,
             ..none
         },
-        FaultKind::Delay => Impairment {
-            tail_ppm: rate.0,
-            tail: Latency::Uniform { min: Span::ZERO, max: by },
+        FaultKind::ReorderPackets => Impairment {
+            tail_ppm: share.0,
+            tail: Latency::Uniform { min: Span::ZERO, max: late },
             ..none
         },
-        FaultKind::Reset => {
+        FaultKind::BreakConnections => {
             let parties = pairs.map(|(from, to)| (Party::Machine(from), Party::Machine(to)));
             return parties
                 .map(|(one, other)| Fault::Break { one, other, how: Break::Reset })
@@ -60,23 +60,20 @@ fn at_process(fault: &ProtocolFault, process: usize) -> Vec<Fault> {
     };
     match fault.kind {
         FaultKind::Crash => vec![Fault::Crash { node }],
-        FaultKind::PowerLoss => vec![Fault::CrashMachine { machine }],
-        FaultKind::DiskLoss => vec![Fault::CrashMachine { machine }, Fault::WipeDisk { machine }],
+        FaultKind::CrashMachine => vec![Fault::CrashMachine { machine }],
+        FaultKind::WipeAndRejoin => {
+            vec![Fault::CrashMachine { machine }, Fault::WipeDisk { machine }]
+        }
         FaultKind::Pause => vec![Fault::Pause { node, duration }],
-        FaultKind::ClockAhead => {
-            vec![Fault::StepClock { machine, step: ClockStep::Forward(fault.by) }]
-        }
-        FaultKind::ClockBehind => {
-            vec![Fault::StepClock { machine, step: ClockStep::Back(fault.by) }]
-        }
-        FaultKind::ClockDrift => {
-            vec![Fault::DriftClock { machine, ppm: fault.rate.0 as i32, duration }]
+        FaultKind::StepClock => vec![Fault::StepClock { machine, step: clock_step(fault.step) }],
+        FaultKind::DriftClock => {
+            vec![Fault::DriftClock { machine, ppm: fault.drift.0, duration }]
         }
         FaultKind::SlowDisk => {
-            vec![Fault::SlowDisk { machine, factor: SLOW_DISK_FACTOR, duration }]
+            vec![Fault::SlowDisk { machine, factor: fault.factor, duration }]
         }
         FaultKind::DiskError => vec![fail(DiskFailure::Writes), fail(DiskFailure::Syncs)],
-        FaultKind::BitRot => {
+        FaultKind::Rot => {
             let place = fingerprint(&fault.at.0.to_le_bytes());
             vec![Fault::RotFile { machine, prefix: "".into(), file: place >> 48, bit: place }]
         }
@@ -86,14 +83,15 @@ fn at_process(fault: &ProtocolFault, process: usize) -> Vec<Fault> {
 
 /// Returns the faults that repair a process at the end of `fault`. Most kinds end by themselves.
 pub(crate) fn ending(fault: &ProtocolFault, process: usize) -> Vec<Fault> {
-    let reversed = |kind| at_process(&ProtocolFault { kind, ..fault.clone() }, process);
+    let machine = address(process).machine;
     match fault.kind {
         FaultKind::Crash => vec![Fault::Start { node: address(process) }],
-        FaultKind::PowerLoss | FaultKind::DiskLoss => {
-            vec![Fault::StartMachine { machine: address(process).machine }]
+        FaultKind::CrashMachine | FaultKind::WipeAndRejoin => {
+            vec![Fault::StartMachine { machine }]
         }
-        FaultKind::ClockAhead => reversed(FaultKind::ClockBehind),
-        FaultKind::ClockBehind => reversed(FaultKind::ClockAhead),
+        FaultKind::StepClock if !fault.duration.is_zero() => {
+            vec![Fault::StepClock { machine, step: clock_step(SignedSpan(-fault.step.0)) }]
+        }
         _ => Vec::new(),
     }
 }

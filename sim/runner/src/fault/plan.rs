@@ -6,10 +6,10 @@
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::Share;
+use stormglass_sim::units::{Drift, Share, SignedSpan};
 
 use crate::fault::roster::{Member, Roster, SYNC, WRITE};
-use crate::fault::{ALL, FaultBudget, FaultKind, ProtocolFault};
+use crate::fault::{ALL, FaultBudget, FaultKind, ProtocolFault, Ways};
 
 struct Planner<'a> {
     random: RandomStream,
@@ -26,8 +26,16 @@ pub(crate) fn draw(
     budget: &FaultBudget,
     duration: Span,
 ) -> Vec<ProtocolFault> {
-    let mut allowed = budget.kinds.clone();
-    allowed.retain(|kind| *kind != FaultKind::Command || !roster.commands.is_empty());
+    // Each kind with a sign: the two directions of a clock's step are drawn as two kinds.
+    let mut allowed = Vec::new();
+    for &kind in &budget.kinds {
+        if kind == FaultKind::StepClock {
+            allowed.extend(budget.forward_steps.then_some((kind, 1)));
+            allowed.extend(budget.backward_steps.then_some((kind, -1)));
+        } else if kind != FaultKind::Command || !roster.commands.is_empty() {
+            allowed.push((kind, 1));
+        }
+    }
     if allowed.is_empty() || budget.faults == 0 {
         return Vec::new();
     }
@@ -35,23 +43,23 @@ pub(crate) fn draw(
     let mut planner =
         Planner { random, roster, budget, length: duration.as_millis().max(10) as u64 };
     let (background, events): (Vec<_>, Vec<_>) =
-        allowed.iter().partition(|kind| weight(**kind) == 0);
+        allowed.into_iter().partition(|(kind, _)| weight(*kind) == 0);
     let mut faults = Vec::new();
-    for kind in background {
+    for (kind, sign) in background {
         if planner.percent(if events.is_empty() { 70 } else { 35 }) {
-            faults.extend(planner.fault(kind, None));
+            faults.extend(planner.fault(kind, sign, None));
         }
     }
     let mut kinds = Vec::new();
     while kinds.is_empty() && !events.is_empty() {
         let used = events.iter().filter(|_| planner.percent(50));
-        kinds.extend(used.flat_map(|kind| std::iter::repeat_n(*kind, weight(*kind))));
+        kinds.extend(used.flat_map(|choice| std::iter::repeat_n(*choice, weight(choice.0))));
     }
     let count = planner.random.between(budget.faults.div_ceil(2), budget.faults) as usize;
-    let replays = allowed.contains(&FaultKind::Duplicate) && planner.percent(50);
+    let replays = budget.kinds.contains(&FaultKind::DuplicatePackets) && planner.percent(50);
     for _ in (faults.len()..count).filter(|_| !kinds.is_empty()) {
-        let kind = planner.pick(&kinds);
-        let Some(fault) = planner.fault(kind, faults.last()) else { continue };
+        let (kind, sign) = planner.pick(&kinds);
+        let Some(fault) = planner.fault(kind, sign, faults.last()) else { continue };
         if replays && weight(kind) > 1 && planner.percent(50) {
             faults.extend(planner.replay_into(&fault));
         }
@@ -67,8 +75,8 @@ pub(crate) fn draw(
 const fn weight(kind: FaultKind) -> usize {
     use FaultKind::*;
     match kind {
-        Loss | Duplicate | Delay => 0,
-        Partition | PowerLoss => 4,
+        LosePackets | DuplicatePackets | ReorderPackets => 0,
+        Isolate | CrashMachine => 4,
         Crash | Pause | Cut | Command => 2,
         _ => 1,
     }
@@ -90,16 +98,16 @@ impl Planner<'_> {
         Span::millis(self.random.between(1, max.max(1)))
     }
 
-    /// Returns `None` if the kind has no possible target.
+    /// Returns `None` if the kind has no possible target. `sign` is that of a clock's step.
     fn fault(
         &mut self,
         kind: FaultKind,
+        sign: i64,
         previous: Option<&ProtocolFault>,
     ) -> Option<ProtocolFault> {
         use FaultKind::*;
         let (roster, length) = (self.roster, self.length);
-        let strikes_clients =
-            kind.has_peers() || matches!(kind, Pause | ClockAhead | ClockBehind | ClockDrift);
+        let strikes_clients = kind.has_peers() || matches!(kind, Pause | StepClock | DriftClock);
         let is_client = strikes_clients && self.percent(35);
         let is_target =
             |member: &Member| kind.reaches_spared() || !self.budget.spared.contains(&member.group);
@@ -123,11 +131,11 @@ impl Planner<'_> {
             fault.target =
                 self.pick(&Vec::from_iter(roster.roles.iter().map(|(name, _)| *name))).to_string();
         }
-        let (mut duration, mut by) = (self.span(length * 2 / 5), self.span(length / 2));
+        let (mut duration, shift) = (self.span(length * 2 / 5), self.span(length / 2));
         match kind {
-            Crash | PowerLoss if self.percent(15) => fault.target = member.group.to_string(),
-            Partition | Cut => self.choose_links(&mut fault, member),
-            Loss | Duplicate | Delay => {
+            Crash | CrashMachine if self.percent(15) => fault.target = member.group.to_string(),
+            Isolate | Cut => self.choose_links(&mut fault, member),
+            LosePackets | DuplicatePackets | ReorderPackets => {
                 match self.random.below(3) {
                     0 => fault.target = ALL.to_string(),
                     1 => std::mem::swap(&mut fault.target, &mut fault.peers),
@@ -136,7 +144,7 @@ impl Planner<'_> {
                 fault.at = Instant::ZERO + Span::millis(self.random.below(length / 4));
                 duration = Span::millis(self.random.between(length / 4, length));
             }
-            ClockAhead | ClockBehind => by = by * self.pick(&[1, 1, 100]),
+            StepClock => fault.step = SignedSpan(sign * self.pick(&[1, 1, 100]) * shift.0 as i64),
             Command => {
                 let (target, command) = self.pick(&roster.commands);
                 (fault.target, fault.command) = (target.to_string(), command.to_string());
@@ -149,12 +157,15 @@ impl Planner<'_> {
             fault.point = Some(self.pick(&points).to_string());
             fault.nth = self.random.between(1, 4);
         }
-        for word in kind.words() {
-            match *word {
-                "for" => fault.duration = duration.min(Span::millis(length) - Span(fault.at.0)),
-                "by" => fault.by = by,
-                "rate" if kind == ClockDrift => fault.rate = Share::percent(self.pick(&[1, 10])),
-                "rate" => fault.rate = Share::percent(self.pick(&[2, 10, 25, 50])),
+        for key in kind.keys() {
+            match *key {
+                "for" | "down" => {
+                    fault.duration = duration.min(Span::millis(length) - Span(fault.at.0))
+                }
+                "ways" | "symmetric" => fault.ways = Ways::Out,
+                "late" => fault.late = shift,
+                "by" if kind == DriftClock => fault.drift = Drift(self.pick(&[10_000, 100_000])),
+                "share" => fault.share = Share::percent(self.pick(&[2, 10, 25, 50])),
                 _ => {}
             }
         }
@@ -171,9 +182,10 @@ impl Planner<'_> {
             peers: fault.target.clone(),
             at: Instant(fault.at.0.checked_sub(duration.0)?),
             duration,
-            rate: Share::percent(100),
+            ways: Ways::Out,
+            share: Share::percent(100),
             after: duration + Span::millis(self.random.between(begin, end + self.length / 50)),
-            ..ProtocolFault::new(FaultKind::Duplicate, ALL)
+            ..ProtocolFault::new(FaultKind::DuplicatePackets, ALL)
         })
     }
 

@@ -19,13 +19,13 @@ const RECORDS: usize = 100;
 const SEEDS: u64 = 2;
 /// The input takes 20 s. A record that comes after this time has waited for a timeout.
 const DEADLINE: Span = Span::secs(30);
-/// The name of a fault for a program and for a scenario, the key of its length, and that length.
-const FAULTS: [(&str, &str, &str, &str); 5] = [
-    ("pause", "pause", "for", "5s"),
-    ("partition", "isolate", "for", "5s"),
-    ("crash", "crash-machine", "down", "3s"),
-    ("crash", "crash-machine", "down", "60s"),
-    ("partition", "isolate", "for", "60s"),
+/// The action of a fault, the key of its length, and that length.
+const FAULTS: [(&str, &str, &str); 5] = [
+    ("pause", "for", "5s"),
+    ("isolate", "for", "5s"),
+    ("crash-machine", "down", "3s"),
+    ("crash-machine", "down", "60s"),
+    ("isolate", "for", "60s"),
 ];
 
 /// The number of times that each record has taken effect, and the time of the first.
@@ -151,11 +151,11 @@ fn run_built_in(project: &Project, keys: &str, fault: &str, seed: u64) -> Copies
 fn compare(way: &str, keys: &str, aim: impl Fn(u64) -> [String; 2]) {
     let Some(project) = super::project(&format!("both-engines-{way}")) else { return };
     let (testbed, mut lines) = (prepare_storm(&project, way), String::new());
-    for (kind, action, length_key, length) in FAULTS {
+    for (action, length_key, length) in FAULTS {
         let (mut storm, mut built_in) = (BTreeSet::new(), BTreeSet::new());
         for (seed, worker) in (0..SEEDS).flat_map(|seed| [(seed, 1), (seed, 2)]) {
             let [point, trigger] = aim(seed);
-            let fault = format!("{kind} instance-{worker} {point} for {length}");
+            let fault = format!("{action} instance-{worker} {point} {length_key} {length}");
             storm.extend(run_on_storm(&testbed, &fault, seed).effects());
             let fault = format!(
                 "{trigger}, {action} = {{ who = 'worker-{worker}', {length_key} = '{length}' }}"
@@ -163,7 +163,7 @@ fn compare(way: &str, keys: &str, aim: impl Fn(u64) -> [String; 2]) {
             built_in.extend(run_built_in(&project, keys, &fault, seed).effects());
         }
         let [storm, built_in] = [storm, built_in].map(|all| Vec::from_iter(all).join(", "));
-        lines += &format!("{kind:9} {length:>3}: Storm [{storm}], built-in [{built_in}]\n");
+        lines += &format!("{action:13} {length:>3}: Storm [{storm}], built-in [{built_in}]\n");
     }
     insta::assert_snapshot!(way, lines);
 }

@@ -1,6 +1,7 @@
 //! Enumerated values of action keys, and the formatting of values in descriptions.
 
 use stormglass_cluster::probes::Site;
+pub use stormglass_runner::fault::Ways;
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Drift, Names, Share, SignedSpan, Size, Text};
@@ -16,18 +17,6 @@ pub trait DescribeValue: Text {
     fn describe(&self) -> String {
         self.print()
     }
-}
-
-/// Directions of a machine's links.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a way", plural = "ways")]
-pub enum Ways {
-    /// Incoming and outgoing traffic.
-    Both,
-    /// Outgoing traffic.
-    Out,
-    /// Incoming traffic.
-    In,
 }
 
 impl DescribeValue for Ways {

@@ -8,8 +8,8 @@ macro_rules! processes {
             /// The process: "worker", "worker-2", "worker-of:count", "leader", "follower", "it",
             /// ...
             who;
-            /// The process restarts after this time. Not allowed for a worker, which its supervisor
-            /// restarts.
+            /// The process restarts after this time. For a worker, omit it or repeat
+            /// `cluster.restart-delay`, after which its supervisor restarts it.
             down "down": Maybe<Lasting>,
         } says "{down}",
         /// A process crashes, and again soon after each restart.

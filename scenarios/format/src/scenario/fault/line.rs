@@ -1,0 +1,62 @@
+//! Faults of a scenario that are written as lines: `fault = ["pause leader at 2s for 1s"]`.
+
+use stormglass_runner::fault::line::{find_action, to_table, without_none};
+use stormglass_sim::settings::{SettingsError, SettingsTree, SettingsValue, TreeNode};
+
+use crate::problem::Diagnostic;
+use crate::scenario::{ActionKind, Override};
+
+/// The keys of a fault besides its action. A test compares them with the schema.
+pub(crate) const COMMON_PATHS: [&str; 16] = [
+    "at",
+    "times",
+    "every",
+    "poisson",
+    "chance",
+    "on.event",
+    "on.phase",
+    "on.nth",
+    "on.share",
+    "on.left",
+    "on.checkpoint",
+    "on.generation",
+    "on.of",
+    "on.by",
+    "on.while",
+    "on.since",
+];
+
+/// Returns the overrides that replace all faults of a job, written and random, with these lines.
+/// The line `none` removes them. Without lines, there are no overrides.
+///
+/// # Errors
+/// If `none` is combined with other lines. The lines are checked when the overrides are applied.
+pub fn fault_overrides(lines: &[String]) -> Result<Vec<Override>, Diagnostic> {
+    if lines.is_empty() {
+        return Ok(Vec::new());
+    }
+    let lines = without_none(lines).map_err(|message| Diagnostic::new("", message))?;
+    let no_chaos = Override::new("chaos", SettingsTree::List(Vec::new()));
+    Ok(vec![Override::new("fault", lines.to_vec().write()), no_chaos])
+}
+
+/// Replaces each line in the `fault` list of a scenario with its table. All keys and values of
+/// that table have the location of the line.
+pub(crate) fn expand_lines(scenario: &mut TreeNode) -> Result<(), SettingsError> {
+    let action_keys = |name: &str| {
+        let kind = ActionKind::ALL[find_action(name, ActionKind::NAMES)?];
+        Ok(kind.entry().keys.iter().map(|key| key.name).collect())
+    };
+    if scenario.get("fault").is_some()
+        && let SettingsTree::List(faults) = &mut scenario.child("fault").tree
+    {
+        for fault in faults {
+            let Some(line) = fault.as_text() else { continue };
+            let mut table = to_table(line, action_keys, &COMMON_PATHS)
+                .map_err(|error| fault.error(error.message, error.help))?;
+            table.locate(&fault.span);
+            *fault = table;
+        }
+    }
+    Ok(())
+}
