@@ -2,13 +2,8 @@
 
 use std::collections::BTreeSet;
 
-pub use self::ddmin::ddmin;
 use crate::parallel::{Next, find_first};
 use crate::trial::Failure;
-
-mod ddmin;
-#[cfg(test)]
-mod tests;
 
 /// Limits on the work spent shrinking one case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,5 +110,124 @@ impl<'a, F: Failure> Search<'a, F> {
         ddmin(items(&original), &mut |lists| {
             self.accept_first(lists.iter().map(|kept| with_items(&original, kept)).collect())
         });
+    }
+}
+
+/// Reduces `items` to a minimal sublist that still fails, by Zeller's delta debugging.
+///
+/// It tests chunks of the list and their complements, with ever smaller chunks, until no single
+/// element can be removed. The result is 1-minimal, but not always the shortest failing sublist.
+///
+/// `first_failing` receives candidate lists and returns the index of the first that fails. Once its
+/// budget is exhausted it may return `None`, which leaves the list unchanged.
+pub fn ddmin<T: Clone>(
+    mut items: Vec<T>,
+    first_failing: &mut dyn FnMut(&[Vec<T>]) -> Option<usize>,
+) -> Vec<T> {
+    if items.is_empty() || first_failing(&[Vec::new()]).is_some() {
+        return Vec::new();
+    }
+    let mut parts = 2;
+    while items.len() >= 2 {
+        let chunks: Vec<Vec<T>> = split(&items, parts);
+        let complement = |removed: usize| -> Vec<T> {
+            let remaining = chunks.iter().enumerate().filter(|(at, _)| *at != removed);
+            remaining.flat_map(|(_, chunk)| chunk.clone()).collect()
+        };
+        let mut lists = chunks.clone();
+        // With two chunks, each is the complement of the other.
+        if parts > 2 {
+            lists.extend((0..chunks.len()).map(complement));
+        }
+        match first_failing(&lists) {
+            Some(at) if at < chunks.len() => (items, parts) = (lists.swap_remove(at), 2),
+            Some(at) => (items, parts) = (lists.swap_remove(at), (parts - 1).max(2)),
+            None if parts >= items.len() => break,
+            None => parts = (2 * parts).min(items.len()),
+        }
+        parts = parts.min(items.len().max(2));
+    }
+    items
+}
+
+/// Splits `items` into `parts` consecutive chunks of nearly equal length.
+fn split<T: Clone>(items: &[T], parts: usize) -> Vec<Vec<T>> {
+    let end = |part: usize| items.len() * part / parts;
+    (0..parts).map(|part| items[end(part)..end(part + 1)].to_vec()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::ddmin;
+
+    /// Shrinks `0..count`. Returns the remaining elements and the number of lists tested.
+    fn shrink_range(count: u32, fails: impl Fn(&[u32]) -> bool) -> (Vec<u32>, usize) {
+        let mut tested = 0;
+        let left = ddmin((0..count).collect(), &mut |lists| {
+            let found = lists.iter().position(|list| fails(list));
+            tested += found.map_or(lists.len(), |at| at + 1);
+            found
+        });
+        (left, tested)
+    }
+
+    #[test]
+    fn a_list_shrinks_to_what_matters() {
+        assert_eq!(shrink_range(0, |_| true).0, [0u32; 0]);
+        assert_eq!(shrink_range(21, |_| true), (vec![], 1), "nothing matters");
+        assert_eq!(shrink_range(1, |list| !list.is_empty()).0, [0]);
+        for culprit in 0..21 {
+            let (left, tested) = shrink_range(21, |list| list.contains(&culprit));
+            assert_eq!(left, [culprit]);
+            assert!(tested <= 12, "{tested} lists for {culprit}");
+        }
+        assert_eq!(shrink_range(21, |list| list.contains(&3) && list.contains(&20)).0, [3, 20]);
+        assert_eq!(shrink_range(8, |list| list.len() == 8).0.len(), 8, "all matter");
+        // Any two of three elements cause the failure.
+        let two = |list: &[u32]| list.iter().filter(|n| [2, 9, 15].contains(*n)).count() >= 2;
+        assert_eq!(shrink_range(21, two).0.len(), 2);
+    }
+
+    #[test]
+    fn a_list_stays_as_it_is_when_nobody_tests_any_more() {
+        let mut left = 3;
+        let list = ddmin((0..64).collect(), &mut |lists| {
+            left -= 1;
+            (left > 0).then(|| lists.iter().position(|list| list.contains(&40))).flatten()
+        });
+        assert!(list.contains(&40) && (2..64).contains(&list.len()), "{list:?}");
+    }
+
+    proptest! {
+        #[test]
+        fn whatever_matters_together_is_found(
+            count in 1u32..60,
+            wanted in prop::collection::btree_set(0u32..60, 0..6),
+        ) {
+            let wanted: Vec<u32> = wanted.into_iter().filter(|n| *n < count).collect();
+            let (left, _) = shrink_range(count, |list| wanted.iter().all(|n| list.contains(n)));
+            prop_assert_eq!(left, wanted);
+        }
+
+        /// For any predicate, the result still fails and is 1-minimal.
+        #[test]
+        fn nothing_can_be_left_out_alone(
+            count in 1u32..24,
+            salt in any::<u64>(),
+        ) {
+            let mix =
+                |hash: u64, n: &u32| (hash ^ u64::from(*n)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+            let hash = |list: &[u32]| list.iter().fold(salt, mix);
+            let fails = |list: &[u32]| list.len() == count as usize || hash(list) >> 61 == 0;
+            let (left, _) = shrink_range(count, fails);
+            prop_assert!(fails(&left));
+            for at in 0..left.len() {
+                let mut without = left.clone();
+                without.remove(at);
+                prop_assert!(!fails(&without), "{left:?} does without its {at}-th");
+            }
+        }
     }
 }
