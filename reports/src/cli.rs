@@ -36,6 +36,7 @@ pub use crate::command::studies::calibrate::CalibrateArgs;
 pub use crate::command::studies::compare::CompareArgs;
 pub use crate::command::studies::plot::PlotArgs;
 pub use crate::command::studies::sweep::SweepArgs;
+use crate::files::hosts::Hosts;
 use crate::files::{Inventory, JobKind};
 use crate::stderr::note;
 use crate::{command, page, shell};
@@ -285,7 +286,7 @@ fn parse_and_run(
     if cli.quiet {
         command::progress::set_quiet();
     }
-    let mut registry = registry.clone();
+    let mut registry = registry.clone().with_hosts();
     if cli.allow_programs {
         registry = registry.with_programs(Programs::allowed());
     }
@@ -363,7 +364,7 @@ fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &m
 /// If the arguments or an input file are invalid, or an output cannot be written.
 pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
     let mut command = command.clone();
-    let mut registry = registry.clone();
+    let mut registry = registry.clone().with_hosts();
     if let CliCommand::Run(RunArgs { more, script, .. })
     | CliCommand::Check(CheckArgs { more, script, .. }) = &mut command
     {

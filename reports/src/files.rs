@@ -24,10 +24,12 @@ use stormglass_topologies::Registry;
 pub(crate) use self::inventory::{Inventory, JobKind};
 use self::project::Project;
 pub use self::text::read;
+use crate::files::hosts::Hosts;
 use crate::stderr::note;
 
 pub(crate) mod flink_config;
 pub(crate) mod flux;
+pub mod hosts;
 mod inventory;
 pub(crate) mod jar;
 pub(crate) mod jars;
@@ -184,7 +186,7 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
 /// # Errors
 /// If the scenario does not exist, or it or a setting is invalid.
 pub fn load_scenario(name: &str, settings: &[Override]) -> Result<(Scenario, Files), Diagnostic> {
-    load_job(name, settings, &Registry::default())
+    load_job(name, settings, &Registry::default().with_hosts())
 }
 
 /// As [`load_scenario`]. The registry says where Flink is, and whether a scenario may load its jar.

@@ -16,6 +16,7 @@ use stormglass_runner::verdict::Verdict;
 use stormglass_topologies::Registry;
 
 use crate::command::replay::replay_folder;
+use crate::files::hosts::Hosts;
 use crate::page::Terminal;
 
 /// Asserts that every case in a folder still passes.
@@ -24,7 +25,7 @@ use crate::page::Terminal;
 /// If there is no case, or if one fails again or no longer tests anything.
 #[track_caller]
 pub fn assert_kept(folder: impl AsRef<Path>, registry: &Registry) {
-    match replay_folder(folder.as_ref(), registry, &|_| {}) {
+    match replay_folder(folder.as_ref(), &registry.clone().with_hosts(), &|_| {}) {
         Ok(page) => assert!(page.verdict == Verdict::Holds, "{}", page.text(Terminal::NONE)),
         Err(problem) => panic!("{problem}"),
     }

@@ -93,4 +93,5 @@ pub use stormglass_topologies::topic::TopicSpout;
 pub use stormglass_topologies::words::Words;
 pub use stormglass_verdict::checks::CheckKind;
 
+pub use crate::files::hosts::Hosts;
 pub use crate::testing::{Rows, Simulation};

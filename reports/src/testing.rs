@@ -41,6 +41,7 @@ use stormglass_topologies::Registry;
 use crate::command::result::CommandResult;
 use crate::command::{case_setup, run_arguments};
 use crate::export::OutputArgs;
+use crate::files::hosts::Hosts;
 use crate::files::{self, Files};
 use crate::page::Terminal;
 use crate::stderr::note;
@@ -117,7 +118,7 @@ impl Simulation {
     /// Sets the registry, which makes your own topologies available.
     #[must_use]
     pub fn with(self, registry: Registry) -> Simulation {
-        Simulation { registry, ..self }
+        Simulation { registry: registry.with_hosts(), ..self }
     }
 
     /// Plants a bug in the engine, to check that the test fails. See `list --bugs` for all

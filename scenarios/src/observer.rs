@@ -19,10 +19,9 @@ use stormglass_cluster::raft::RaftPoint;
 use stormglass_cluster::services::locks::{HeldBack, LockWait};
 use stormglass_connectors::postgres::checker::SharedTableReport;
 use stormglass_engine::node::Node;
-use stormglass_flink_host::cluster::ClusterHost;
+use stormglass_external::ChildFailure;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{EventKind, EventSubject, ProtocolPhases, Target};
-use stormglass_multilang::{ChildFailure, ChildJournal};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::{IoStep, NodeId};
 use stormglass_sim::sorted::SortedSet;
@@ -37,6 +36,7 @@ use crate::metrics::Metrics;
 use crate::outcome::recording::{FaultInterval, RunHistory};
 use crate::outcome::rows::RowRecorder;
 use crate::protocol_state::ProtocolTracker;
+use crate::run::host::HostRun;
 use crate::trace::recorder::TraceRecorder;
 
 mod activity;
@@ -121,9 +121,7 @@ pub(crate) struct RunObserver {
     /// The last time at which such records were hidden.
     held_back_at: Instant,
     transaction_timeout: Span,
-    pub(crate) children: ChildJournal,
-    /// The JVM side of a job of Flink.
-    pub(crate) host: Option<Box<ClusterHost>>,
+    pub(crate) host: Option<Box<dyn HostRun>>,
     /// The observers of the other jobs. Each gets the events of the processes in its layout.
     pub(crate) submitted: Vec<RunObserver>,
 }
@@ -213,8 +211,7 @@ impl RunObserver {
             held_back: None,
             held_back_at: Instant::ZERO,
             transaction_timeout: run.scenario.sink.transaction_timeout,
-            children: ChildJournal::default(),
-            host: ClusterHost::new(topology, &run.log).map(Box::new),
+            host: None,
             sums: SumValidator::for_topology(topology),
             submitted: Vec::new(),
         };
@@ -620,8 +617,8 @@ impl Watcher<Node> for RunObserver {
         {
             return other.on_detail(at, detail);
         }
-        if let Some(event) = detail.downcast_ref() {
-            return self.children.on_event(at.time, at.node, event);
+        if self.host.as_mut().is_some_and(|host| host.on_detail(at, detail)) {
+            return;
         }
         if let Some(message) = detail.downcast_ref() {
             return self.trace.iter_mut().for_each(|trace| trace.on_client_message(at, message));
@@ -667,12 +664,12 @@ impl Watcher<Node> for RunObserver {
         let Some((host, call)) = self.host.as_mut().zip(call.downcast_mut::<HostedCall>()) else {
             return;
         };
-        call.answer = host.answer(at.node, at.incarnation, call);
+        let fatal_failure = host.on_call(at, call);
         if !matches!(call.input, HostedInput::Snapshot(_) | HostedInput::Completed(_)) {
             self.activity.on_work(at.time);
         }
-        if let Some(failure) = host.session.fatal_failure() {
-            self.checkers.on_report(at.time, at.node, &ChildFailure::from(failure.to_string()));
+        if let Some(failure) = fatal_failure {
+            self.checkers.on_report(at.time, at.node, &ChildFailure::from(failure));
         }
         if let (Ok(effects), Some(history)) = (&call.answer, self.checkers.recovery.history_mut()) {
             history.hosted.insert(effects.fingerprint(), Arc::clone(effects));

@@ -14,7 +14,6 @@ use stormglass_cluster::raft::Term;
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault, PlannedOperation};
 use stormglass_format::scenario::{PaceSource, ProtocolPhases, ProtocolRole, Threshold};
-use stormglass_multilang::ChildJournal;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::{MachineId, NodeId};
@@ -30,6 +29,7 @@ use stormglass_verdict::pending::UnfinishedRun;
 
 use crate::outcome::account::{Identity, TimeAccount};
 use crate::outcome::assumptions::Assumed;
+use crate::outcome::journal::Journals;
 use crate::outcome::recording::RunHistory;
 use crate::outcome::results::{Deviation, ResultFacts};
 use crate::outcome::rows::SinkRows;
@@ -40,6 +40,7 @@ pub mod assumptions;
 pub mod audit;
 pub mod fates;
 mod findings;
+pub mod journal;
 mod no_checkpoints;
 pub(crate) mod overload;
 pub mod recording;
@@ -196,7 +197,7 @@ pub struct RunOutcome {
     pub trace: Option<Arc<Trace>>,
     /// The dialogues with child processes.
     #[serde(skip)]
-    pub children: ChildJournal,
+    pub children: Journals,
 }
 
 /// Facts about the upstream topic that an input was read from.
@@ -217,7 +218,7 @@ pub struct TopicFacts {
     pub fates: fates::Fates,
     /// The dialogues with its child processes.
     #[serde(skip)]
-    pub children: ChildJournal,
+    pub children: Journals,
     pub sink: String,
     pub isolation: &'static str,
     /// Records of aborted transactions, which the job wrote again.
@@ -752,7 +753,7 @@ pub(crate) fn span<S: Serializer>(span: &Span, to: S) -> Result<S::Ok, S::Error>
 }
 
 impl RunOutcome {
-    pub(crate) fn assume(&mut self, assumed: Assumed) {
+    pub fn assume(&mut self, assumed: Assumed) {
         if !self.assumptions.contains(&assumed) {
             self.assumptions.push(assumed);
         }

@@ -13,8 +13,8 @@
 //!   `limits` ends a run that takes too much, and `overload` tests one that stands still.
 //!   `life` replaces one deployment by the next, and `hand_over` decides which state is kept.
 //!   `quiet` skips the time in which all jobs wait. `twins` has the plainer runs beside this one.
-//! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `programs`,
-//!   `hosted`, `repetition`, `warnings` and the recovery time from `baseline`.
+//! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, the [`host`],
+//!   `repetition`, `warnings` and the recovery time from `baseline`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -58,13 +58,12 @@ mod conclusion;
 mod fates;
 mod fault_steps;
 mod faults;
-mod hosted;
+pub mod host;
 mod inspect;
 mod life;
 mod limits;
 mod other_jobs;
 mod prepare;
-mod programs;
 pub mod savepoint;
 mod setup;
 mod sink_rows;
@@ -75,8 +74,10 @@ mod warnings;
 
 pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
 pub use inspect::assumptions::stand_ins;
+pub use inspect::endless::{ReleasedRows, SpareTasks, add_stuck_rows, states_partitions};
 pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, UpstreamNotes};
 pub use twins::branches::FaultBranches;
+pub use warnings::component_name;
 
 type PanicPayload = Box<dyn std::any::Any + Send>;
 

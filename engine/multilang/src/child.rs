@@ -8,10 +8,10 @@ use std::sync::Arc;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
 
+use crate::Secrets;
 use crate::fork_server::lock;
 use crate::pool::{ChildPool, Interpreter, Invocation, Lease};
 use crate::protocol::{Answer, ChildFailure, Connection, Request, Turn, last_lines};
-use crate::secrets::Secrets;
 
 /// Number of requests that a pure child receives at once when it repeats a dialogue.
 const TURNS_AHEAD: usize = 256;

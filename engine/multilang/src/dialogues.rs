@@ -98,17 +98,9 @@ impl Life {
 #[derive(Clone, Debug, Default)]
 pub struct ChildJournal {
     lives: Vec<Life>,
-    /// Further dialogues that a replay needs: of functions, and of runs without faults.
+    /// Further dialogues that a replay needs: of functions, and of trials.
     pub(crate) others: Vec<Dialogue>,
 }
-
-impl PartialEq for ChildJournal {
-    fn eq(&self, other: &Self) -> bool {
-        self.answers() == other.answers()
-    }
-}
-
-impl Eq for ChildJournal {}
 
 impl ChildJournal {
     pub fn on_event(
@@ -152,22 +144,15 @@ impl ChildJournal {
         self.lives.iter().map(|life| &life.dialogue).chain(&self.others)
     }
 
-    /// Adds the answers of a run with which this one was compared.
-    pub fn add_run(&mut self, other: &ChildJournal) {
-        self.others.extend(other.dialogues().cloned());
-    }
-
     /// Adds the results of the calls so far.
     pub fn add_calls(&mut self, file: &PythonFile) {
         self.others.push(file.dialogue());
     }
 
-    /// Returns one line for each distinct turn, for [`Programs::recorded`].
+    /// Returns one line for each turn, for [`Programs::recorded`].
     pub fn answers(&self) -> Vec<String> {
-        let mut seen = BTreeSet::new();
         let turns = self.dialogues().flat_map(Dialogue::recording);
-        let distinct = turns.filter(|(key, _)| seen.insert(key.clone()));
-        distinct.map(|(key, json)| format!("{key} {json}")).collect()
+        turns.map(|(key, json)| format!("{key} {json}")).collect()
     }
 
     /// Returns the logs and the standard error of all spouts and bolts, by virtual time.

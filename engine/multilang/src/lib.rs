@@ -8,10 +8,9 @@
 //! * [`process`] has the pipes and the real clock. `unix` has its system calls, and `reaper` ends
 //!   children that outlive this process. `signal` names the signals.
 //!   On other systems `unsupported` refuses to start a child.
-//! * `secrets` has the values that only programs receive.
 //! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
 //! * `pool` has the work that runs share: the answers of pure programs, and each `fork_server`.
-//! * `shell` has the spout and the bolt, with their `handshake`. [`values`] converts their tuples.
+//! * `shell` has the spout and the bolt, with their `handshake`.
 //! * `dialogues` collects the dialogues of a run, and `causes` explains wrong rows from them.
 //! * `function` calls functions of a Python file.
 
@@ -26,14 +25,12 @@ pub mod process;
 mod protocol;
 #[cfg(unix)]
 mod reaper;
-mod secrets;
 mod shell;
 mod signal;
 #[cfg(unix)]
 mod unix;
 #[cfg(not(unix))]
 mod unsupported;
-pub mod values;
 
 pub use causes::DamageCause;
 pub use child::{ChildProgram, Programs};
@@ -41,6 +38,5 @@ pub use dialogues::{ChildEvent, ChildJournal, SecondRun};
 pub use function::PythonFile;
 pub use handshake::StormJob;
 pub use pool::ChildPool;
-pub use protocol::ChildFailure;
-pub use secrets::Secrets;
-pub use shell::{ACKED_STREAM, ShellBolt, ShellSpec, ShellSpout};
+pub use shell::{ShellBolt, ShellSpec, ShellSpout};
+pub use stormglass_external::{Secrets, values};

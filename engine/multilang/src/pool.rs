@@ -12,10 +12,10 @@ use std::{fmt, io};
 
 use stormglass_sim::time::Span;
 
+use crate::Secrets;
 use crate::fork_server::{ForkServer, Purity, lock, split_python};
 use crate::process::ChildProcess;
 use crate::protocol::{Connection, FRAMING, Request, Turn};
-use crate::secrets::Secrets;
 
 /// Size of the turns of a tree from which it takes no more.
 const MAX_TREE_BYTES: usize = 32_000_000;

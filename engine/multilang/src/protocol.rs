@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+pub(crate) use stormglass_external::ChildFailure;
 use stormglass_sim::time::Span;
 
+use crate::Secrets;
 use crate::process::{ChildProcess, Framing, PipeError};
-use crate::secrets::Secrets;
 use crate::values::{quoted, without_constants};
 
 const MAX_TURN_MEGABYTES: usize = 8;
@@ -39,29 +40,6 @@ pub(crate) enum Request {
     Command(&'static str, Option<u64>),
     /// A call of a function.
     Call(String),
-}
-
-/// The reason why a child cannot continue. A shell component reports it before it fails.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ChildFailure {
-    pub why: String,
-    /// The last lines of its log and its standard error.
-    pub last_output: String,
-}
-
-impl ChildFailure {
-    pub fn message(&self) -> String {
-        match self.last_output.as_str() {
-            "" => self.why.clone(),
-            output => format!("{}. Last output:\n{output}", self.why),
-        }
-    }
-}
-
-impl From<String> for ChildFailure {
-    fn from(why: String) -> ChildFailure {
-        ChildFailure { why, last_output: String::new() }
-    }
 }
 
 /// A message of a child that influences the run.

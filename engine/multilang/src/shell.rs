@@ -12,6 +12,7 @@ use stormglass_api::topology::Topology;
 use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::Value;
+use stormglass_external::ACKED_STREAM;
 use stormglass_sim::time::Span;
 
 use crate::child::{Child, ChildProgram};
@@ -20,8 +21,6 @@ use crate::handshake::StormJob;
 use crate::protocol::{Answer, Emit, Request, last_lines};
 use crate::values::{from_json, java_class, list_to_json, quoted};
 
-/// The stream of a bolt without fields. It carries the tuples that the bolt acks, as its results.
-pub const ACKED_STREAM: &str = "__acked";
 /// Number of new tuples past which a spout is searched for the replay of a failed one.
 const LOOK_AHEAD: usize = 5_000;
 

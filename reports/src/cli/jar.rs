@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use stormglass_flink_jobs::JarSettings;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{JarSettings, Override};
+use stormglass_format::scenario::Override;
 use stormglass_harness::help::heading;
 use stormglass_sim::settings::{SettingsValue, TreeNode};
 

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use stormglass_flink_host::installation::FlinkInstallation;
+use stormglass_flink_jobs::release_of;
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Operation, Override, flink_version, release_of};
+use stormglass_format::scenario::{Operation, Override, flink_version};
 use stormglass_harness::help::heading;
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_sim::settings::{SettingsTree, suggest};
@@ -16,6 +17,7 @@ use stormglass_topologies::Registry;
 
 use super::jar::JarArgs;
 use super::project::ProjectArgs;
+use crate::files::hosts::Hosts;
 use crate::files::settings::{fact_setting, function_settings, input_setting, topic_setting};
 use crate::files::{self, Inventory, JobKind};
 

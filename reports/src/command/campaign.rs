@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
+use stormglass_flink_jobs::load_script;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Override, Scenario};
 use stormglass_harness::campaign::args::{CampaignOptions, MergeArgs};
@@ -27,6 +28,7 @@ use crate::command::panics;
 use crate::command::result::{CommandResult, Error};
 use crate::command::shrink::FailedJob;
 use crate::command::studies::sweep;
+use crate::files::hosts::Hosts;
 use crate::files::{self, Files, Inventory, JobKind};
 use crate::shell;
 use crate::text::script;
@@ -174,7 +176,7 @@ impl Subject for Job {
     fn coverage(&self) -> Box<dyn Coverage> {
         let mut coverage = coverage::JobCoverage::new(&self.scenario);
         // `merge` may lack the permission to start Flink.
-        let loaded = self.scenario.load_script(&self.registry);
+        let loaded = load_script(&self.scenario, self.registry.flink_host());
         let engine = loaded.map_or("Flink".into(), |loaded| script::engine(loaded.as_ref()));
         coverage.engine = self.scenario.origin.script().map(|_| engine);
         Box::new(coverage)

@@ -22,6 +22,7 @@ use super::progress::StatusLine;
 use super::run;
 use crate::command::result::{CommandResult, Error};
 use crate::export::OutputArgs;
+use crate::files::hosts::Hosts;
 use crate::files::{self, CaseFile, Files, version};
 use crate::page::Terminal;
 use crate::report::{Page, PagePart, Urgency};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
+use stormglass_format::host::Hosting;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
@@ -243,7 +244,7 @@ fn run_job(
         {
             shell::replay(path)
         }
-        _ if scenario.has_programs()
+        _ if scenario.hosting() == Hosting::Subprocesses
             && !files::script::is_script(&args.scenario)
             && files::JobKind::of(&args.scenario) != (files::JobKind::Flux { is_named: true })
             && (scenario.topology.jar.is_none() || args.scenario.ends_with(".toml")) =>

@@ -6,7 +6,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
     ComponentRole, InputSource, Override, Scenario, default_faults, folder_of,
 };
-use stormglass_format::storm_topology::flux::{FluxFiles, FluxTopology};
+use stormglass_multilang_jobs::flux::{FluxFiles, FluxTopology};
 
 use crate::stderr::note;
 

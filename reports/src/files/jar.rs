@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use stormglass_flink_host::job::LoadedJob;
+use stormglass_flink_jobs::jar_jobs;
+use stormglass_format::host::Hosting;
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_jar;
 use stormglass_format::scenario::{FileReader, Override, Scenario, is_script};
@@ -13,6 +15,7 @@ use stormglass_topologies::Registry;
 
 use super::jars::has_entry;
 use super::text::unreadable;
+use crate::files::hosts::Hosts;
 use crate::page::printable;
 use crate::shell;
 use crate::stderr::note;
@@ -60,7 +63,8 @@ pub(crate) fn complete_commands(scenario: &Scenario, registry: &Registry) {
         let flink = shell::options("flink", registry.flink().map(|folder| folder.display()));
         let replay = [flink.clone(), vec!["--allow-programs".to_string()]].concat();
         let source = scenario.origin.source();
-        let is_only_sql = scenario.is_hosted_script() && scenario.topology.functions.is_empty();
+        let is_only_sql =
+            scenario.hosting() == Hosting::Script && scenario.topology.functions.is_empty();
         let is_named = is_script(source) || is_only_sql && !source.ends_with(".toml");
         let is_allowed = is_jar(source) || is_named && !flink.is_empty();
         let run = if is_allowed { flink } else { replay.clone() };
@@ -70,7 +74,9 @@ pub(crate) fn complete_commands(scenario: &Scenario, registry: &Registry) {
 
 pub(super) fn print_notes(scenario: &Scenario, registry: &Registry) -> Result<(), Diagnostic> {
     let mut printed = Vec::new();
-    for text in scenario.jar_jobs(registry)?.iter().flat_map(|job| notes(job, scenario)) {
+    for text in
+        jar_jobs(scenario, registry.flink_host())?.iter().flat_map(|job| notes(job, scenario))
+    {
         if !printed.contains(&text) {
             note!("note: {}", printable(&text));
             printed.push(text);
@@ -82,7 +88,7 @@ pub(super) fn print_notes(scenario: &Scenario, registry: &Registry) -> Result<()
 fn notes(job: &LoadedJob, scenario: &Scenario) -> Vec<String> {
     let mut notes = Vec::from_iter(job.flink.warning());
     notes.extend(job.graph.notes.iter().cloned());
-    if scenario.is_hosted_script() {
+    if scenario.hosting() == Hosting::Script {
         return notes;
     }
     let used = scenario.checkpoint.interval;

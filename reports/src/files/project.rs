@@ -31,6 +31,7 @@ use self::sources::ProjectSources;
 pub(super) use self::sources::refusal;
 use super::settings::{fact_setting, function_settings, input_setting, topic_setting};
 use super::{Files, flink_config};
+use crate::files::hosts::Hosts;
 use crate::page::{Terminal, printable};
 
 mod checkout;

@@ -1,5 +1,6 @@
 //! Loads SQL scripts: in place of a scenario, or named by one.
 
+use crate::files::hosts::Hosts;
 use stormglass_flink_rules::explanations;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_format::problem::Diagnostic;

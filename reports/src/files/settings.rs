@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use stormglass_flink_jobs::JarSettings;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{FunctionSpec, JarSettings, Override};
+use stormglass_format::scenario::{FunctionSpec, Override};
 use stormglass_multilang::{ChildProgram, Programs, PythonFile};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;

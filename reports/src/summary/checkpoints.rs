@@ -1,6 +1,7 @@
 //! Texts on checkpoints that are off, or only assumed.
 
 use stormglass_flink_rules::has_moving_start;
+use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 
 pub(crate) const TURN_OFF: &str = "--set checkpoint.interval=0s";
@@ -25,7 +26,7 @@ pub(crate) fn assumption(scenario: &Scenario, option: &str) -> Option<String> {
 }
 
 pub(crate) fn remedy(scenario: &Scenario) -> &'static str {
-    match scenario.origin.script().is_some() || scenario.has_jar() {
+    match scenario.origin.script().is_some() || scenario.hosting() == Hosting::Job {
         true => "set 'execution.checkpointing.interval'",
         false => "set `checkpoint.interval`",
     }

@@ -2,6 +2,7 @@
 
 use stormglass_api::operators::audit::KeySample;
 use stormglass_api::topology::{ComponentKind, Delivery};
+use stormglass_format::host::Hosting;
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::fates::{Acceptance, Fate, FateEffect, FateRule};
@@ -105,7 +106,7 @@ impl Report<'_> {
 
     /// Whether the result is compared with that of the same job without faults.
     fn is_own_reference(&self) -> bool {
-        self.scenario.has_jar() || self.scenario.lack_of_meaning().is_some()
+        self.scenario.hosting() == Hosting::Job || self.scenario.lack_of_meaning().is_some()
     }
 
     fn has_unchecked_end(&self) -> bool {
@@ -141,7 +142,7 @@ impl Report<'_> {
         if self.is_own_reference() {
             let keeps_claim = |it: &Warning| match it {
                 Warning::Program { .. } => false,
-                _ => self.scenario.is_hosted_script(),
+                _ => self.scenario.hosting() == Hosting::Script,
             };
             let is_compared = self.outcome.checked(CheckKind::SameRows)
                 && self.outcome.warnings.iter().all(keeps_claim);

@@ -12,6 +12,7 @@ use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stormglass::prelude::Hosts;
 use stormglass_format::scenario::Scenario;
 use stormglass_harness::campaign::job_count;
 use stormglass_runner::parallel::{self, Next};

@@ -13,9 +13,9 @@
 //! * [`scenario`]: the contents of a scenario.
 //! * [`allowance`]: the rules that lose data, and their limits.
 //! * [`yaml`]: YAML as a tree.
-//! * [`storm_topology`]: the topology of a job of programs, also from Storm's Flux files.
+//! * [`storm_topology`]: components and their wiring, as Storm describes them.
 //! * [`vertices`]: the topology of a job without code.
-//! * `jar`: the topology of a Java job of Flink, and the keys that it implies.
+//! * [`host`]: the interface to code that runs outside the simulator.
 //! * [`plan`]: the faults of one run.
 //! * `validation`: parses and validates a scenario.
 //! * [`schema`]: the JSON schema, for editors.
@@ -28,7 +28,7 @@ pub mod budget;
 pub mod declaration;
 #[cfg(test)]
 mod examples;
-mod jar;
+pub mod host;
 pub mod json;
 pub mod plan;
 pub mod problem;
@@ -43,7 +43,5 @@ pub mod yaml;
 
 pub use scenario::fault_overrides;
 pub use validation::PlanCache;
-pub use validation::sample::{SampleMeter, SampleSize};
+pub use validation::sample::{SampleMeter, SampleSize, rate_for};
 pub use validation::unused_keys::UnusedKeys;
-
-pub use jar::survey::{SurveyedJar, survey_jar};

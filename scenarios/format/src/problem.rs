@@ -16,7 +16,7 @@ use std::fmt;
 use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-pub(crate) use stormglass_sim::settings::{InvalidValue, invalid};
+pub use stormglass_sim::settings::{InvalidValue, invalid};
 
 pub mod source_map;
 #[cfg(test)]

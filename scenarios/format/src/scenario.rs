@@ -60,6 +60,7 @@ use stormglass_sim::settings::{
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Names, Rate, Share};
 
+use crate::host::Hosting;
 use crate::problem::Diagnostic;
 
 mod alternative;
@@ -89,8 +90,9 @@ pub use cluster::{
     Phases, Profile, QuerySettings,
 };
 pub use control::{ClockSettings, DetectorKind};
-pub use document::{FileReader, ScenarioBase, SourceText};
-pub(crate) use document::{parse_shipped, to_toml};
+pub use document::{
+    FileReader, STAND_IN_KEY, ScenarioBase, SourceText, first_topic, parse_shipped, to_toml,
+};
 pub use fault::action::{
     Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, FOREVER, Harm, PowerDomain,
     Scope, Shape, Shutdown, Ways, allocating_role,
@@ -114,7 +116,7 @@ pub use overrides::{Alternative, Override};
 pub use recovery::RecoveryMechanism;
 pub use script::{
     MAX_SCRIPT_INTERVAL, ScenarioScript, TableOrigin, default_faults, flink_version, folder_of,
-    is_script, release_number, release_of,
+    is_jar, is_script, release_number,
 };
 pub use service::ServiceSpec;
 pub use stormglass_cluster::cluster::control::ConsensusSettings;
@@ -126,8 +128,6 @@ pub use topology::ScriptEngine;
 pub use topology::component::{
     ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, StormGrouping, StormSettings,
 };
-pub(crate) use topology::jar::first_topic;
-pub use topology::jar::{JarBackend, JarSettings, is_jar};
 pub use topology::vertex::{Exchange, Vertex};
 pub use topology::{TopologyChoice, TopologySettings};
 
@@ -373,7 +373,7 @@ impl Scenario {
     pub fn has_default_restarts_of_flink(&self) -> bool {
         let is_left_to_flink = match self.origin.script() {
             Some(parsed) => parsed.options.get(RESTART_STRATEGY).is_none(),
-            None if self.has_jar() => !self.origin.has_key("restart-strategy"),
+            None if self.hosting() == Hosting::Job => !self.origin.has_key("restart-strategy"),
             None => self.origin.has_flink_profile(),
         };
         is_left_to_flink && !self.origin.as_written().has_key("restart-strategy")

@@ -1,6 +1,8 @@
 //! The JSON Schema (2020-12) of scenario files, for editors. `schemars` derives it from the
 //! declarations of the settings. This module adds the registry's settings and adapts it to TOML.
 
+use std::sync::Arc;
+
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -8,6 +10,7 @@ use serde_json::{Value as Json, json};
 use stormglass_sim::units::Between;
 use stormglass_topologies::Registry;
 
+use crate::host::JobLoader;
 use crate::scenario::{ClusterSettings, InputSource, Profile, Scenario, ServiceSpec};
 
 /// Returns the JSON Schema of scenarios, including the settings of the topologies in `registry`.
@@ -51,6 +54,14 @@ pub(crate) fn annotated_schema(registry: &Registry) -> Json {
         }))
     });
     keys["topology"]["allOf"] = settings.collect();
+    for host in registry.hosts::<Arc<dyn JobLoader>>() {
+        let Some((name, mut table)) = host.schema(generator) else { continue };
+        let declared = &mut keys["topology"]["properties"][name];
+        for keyword in ["description", DRAWING] {
+            table.insert(keyword.into(), declared[keyword].take());
+        }
+        *declared = table.to_value();
+    }
     schema["$defs"] = generator.take_definitions(false).into();
     let mut schema = Schema::try_from(schema).expect("it is an object");
     RecursiveTransform(adapt_to_toml).transform(&mut schema);

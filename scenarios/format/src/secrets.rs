@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-pub use stormglass_multilang::Secrets;
+pub use stormglass_external::Secrets;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_sql_plan::{is_secret_name, may_have_secret, redact_secrets, secrets_in_value};
 

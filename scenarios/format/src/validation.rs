@@ -8,6 +8,8 @@
 //! combination that a seed may draw) and `topology` (per-component settings). `sample` adds the
 //! keys that input files imply, and `unused_keys` finds those without effect.
 
+use std::sync::Arc;
+
 use stormglass_cluster::cluster::control::MIN_PERIOD;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::unsimulated::{RowOrigin, can_bear_on_result};
@@ -19,6 +21,7 @@ use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
 use crate::allowance::{Allowance, FateRule};
+use crate::host::{Hosting, JOB_TABLE, JobLoader};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::Role;
 use crate::scenario::{
@@ -33,8 +36,8 @@ mod chaos;
 mod control;
 mod database;
 mod fault;
+mod hosted;
 mod input;
-mod jar;
 mod operation;
 mod plan;
 mod queue;
@@ -101,10 +104,10 @@ impl Scenario {
         read: &FileReader<'_>,
     ) -> Result<Scenario, Diagnostic> {
         let source = SourceText::read_with_script(text, source_name, settings, read)?;
-        if source.has_key("topology.jar") {
+        if source.has_key(JOB_TABLE) {
             let message =
                 "a jar runs alone: it is not submitted, and no other job reads its topics";
-            return Err(source.error_at_key("topology.jar", message).help("run it by itself"));
+            return Err(source.error_at_key(JOB_TABLE, message).help("run it by itself"));
         }
         Scenario::checked(source)
     }
@@ -112,7 +115,7 @@ impl Scenario {
     /// As [`Scenario::parse_with_script`], but also loads the jar that the text names.
     ///
     /// # Errors
-    /// As [`Scenario::parse_with_script`] and [`Scenario::jar_jobs`].
+    /// As [`Scenario::parse_with_script`] and [`JobLoader`].
     pub fn parse_job(
         text: &str,
         source_name: &str,
@@ -121,7 +124,7 @@ impl Scenario {
         registry: &Registry,
     ) -> Result<Scenario, Diagnostic> {
         let source = SourceText::read_with_script(text, source_name, settings, read)?;
-        Scenario::checked(crate::jar::implied::add_keys(source, registry)?)
+        Scenario::loaded(source, registry)
     }
 
     /// As [`Scenario::parse_with`], for keys that a program has built.
@@ -139,7 +142,7 @@ impl Scenario {
     /// As [`Scenario::from_tree`], but also loads a script that runs on Flink.
     ///
     /// # Errors
-    /// As [`Scenario::from_tree`] and [`Scenario::jar_jobs`].
+    /// As [`Scenario::from_tree`] and [`JobLoader`].
     pub fn job_from_tree(
         tree: TreeNode,
         source_name: &str,
@@ -147,7 +150,7 @@ impl Scenario {
         registry: &Registry,
     ) -> Result<Scenario, Diagnostic> {
         let source = SourceText::from_tree(tree, source_name, settings)?;
-        Scenario::checked(crate::jar::implied::add_keys(source, registry)?)
+        Scenario::loaded(source, registry)
     }
 
     /// Reads a text that a test has validated. This saves the validation of each combination of
@@ -160,10 +163,22 @@ impl Scenario {
         Scenario::from_source(source)
     }
 
+    fn loaded(mut source: SourceText, registry: &Registry) -> Result<Scenario, Diagnostic> {
+        for host in registry.hosts::<Arc<dyn JobLoader>>() {
+            source = host.add_implied_keys(source)?;
+        }
+        let scenario = Scenario::from_source(source)?;
+        let host = scenario.loader(registry)?;
+        host.map_or(Ok(()), |host| host.validate(&scenario))?;
+        scenario.check_values()?;
+        scenario.check_draws(host)?;
+        Ok(scenario)
+    }
+
     fn checked(source: SourceText) -> Result<Scenario, Diagnostic> {
         let scenario = Scenario::from_source(source)?;
         scenario.check_values()?;
-        scenario.check_draws()?;
+        scenario.check_draws(None)?;
         Ok(scenario)
     }
 
@@ -206,7 +221,7 @@ const MAX_PARTITIONS: u32 = 30_000;
 fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     scenario.check_ranges()?;
     check_job_kind(scenario)?;
-    jar::check(scenario)?;
+    hosted::check(scenario)?;
     check_script(scenario)?;
     check_allowed(scenario)?;
     check_rescaled_from(scenario)?;
@@ -285,7 +300,7 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
         }
         let is_hazard = known.contains(&name.as_str())
             || HazardKind::of_id(name).is_some_and(|kind| kind != HazardKind::NoCheckpoints);
-        let fits_job = has_sql || scenario.has_jar() && name == DefectKind::ANY;
+        let fits_job = has_sql || scenario.hosting() == Hosting::Job && name == DefectKind::ANY;
         if is_hazard && !fits_job && name != HazardKind::NoCheckpoints.name() {
             let help = "name a .sql file, or remove it";
             return invalid("allow-hazards", "`allow-hazards` needs a script", help);
@@ -320,7 +335,7 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
 fn check_job_kind(scenario: &Scenario) -> Result<(), InvalidValue> {
     let choice = &scenario.topology;
     let mut keys = vec![
-        ("topology.jar", scenario.has_jar()),
+        (JOB_TABLE, scenario.hosting() == Hosting::Job),
         ("topology.script", choice.script.is_some()),
         ("topology.vertices", !choice.vertices.is_empty()),
         ("topology.sql", choice.sql.is_some()),

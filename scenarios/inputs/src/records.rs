@@ -8,6 +8,7 @@ use smol_str::SmolStr;
 use stormglass_api::component::{Record, Spout};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::{InitialBacklog, InputLog, PartitionWriter, SegmentStore};
+use stormglass_format::host::Hosting;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSettings, InputSource, MAX_RECORDS, Pace, Scenario};
 use stormglass_sim::draw::{RandomStream, Rng};
@@ -68,8 +69,10 @@ pub fn for_topic(
     seed: u64,
     loader: &Loader<'_>,
 ) -> Result<InputLog, Diagnostic> {
-    if let (true, InputSource::Rows { count, limit }) = (scenario.has_jar(), &input.source) {
-        let elements = scenario.recorded_elements(key, registry)?.into_iter();
+    if let (Hosting::Job, InputSource::Rows { count, limit }) = (scenario.hosting(), &input.source)
+        && let Some(host) = scenario.loader(registry)?
+    {
+        let elements = host.records(scenario, key)?.into_iter();
         let wanted = elements.take(limit.unwrap_or(*count).min(*count) as usize);
         let mut records = wanted.map(|text| Record::new(Instant::ZERO, text.as_str()));
         let input = InputSettings { backlog: scenario.input.backlog, ..input.clone() };
@@ -89,7 +92,7 @@ pub fn for_topic(
         (simulated.lasting, simulated.backlog, simulated.repeats) = (None, None, None);
     }
     // A table or the topic of a jar may be empty. Any other empty file is more likely a mistake.
-    let needs_records = table.is_none() && !scenario.has_jar();
+    let needs_records = table.is_none() && scenario.hosting() != Hosting::Job;
     let log = build(&simulated, readers, table, needs_records, registry, seed, loader);
     log.map_err(|problem| {
         if problem.location.is_some() || !problem.source.is_empty() {

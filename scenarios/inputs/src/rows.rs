@@ -12,6 +12,7 @@ use std::sync::Arc;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, Input, Topology};
 use stormglass_api::value::Value;
+use stormglass_format::host::Hosting;
 use stormglass_format::json;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
@@ -301,7 +302,7 @@ impl ExpectedRows {
                      --rows {file} --final`, and check that its rows are right"
                 ))
             })?;
-            if scenario.has_jar() && !text.lines().any(is_table_line) {
+            if scenario.hosting() == Hosting::Job && !text.lines().any(is_table_line) {
                 return Ok(ExpectedRows { has_bare_values: true, ..expected(read_values(&text)) });
             }
             let inputs = sink.inputs.iter();

@@ -5,28 +5,31 @@
 //! hazard `no-checkpoints`. For any other job they are a warning, unless it has failed for good.
 
 use stormglass_api::topology::{Component, Topology};
-use stormglass_flink_host::chain::job_of;
-use stormglass_flink_host::graph::{JobGraph, JobSinkKind};
 use stormglass_flink_rules::{HazardKind, has_moving_start};
 use stormglass_format::scenario::{Scenario, StopMode};
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
 use super::{RunOutcome, Unjudged, Why};
+use crate::run::host::HostedOperators;
 
 impl RunOutcome {
     pub(crate) fn has_failed_for_good(&self) -> bool {
         matches!(self.unjudged(), Some(Unjudged { why: Why::JobFailed { .. }, job: None, .. }))
     }
 
-    pub(crate) fn judge_without_checkpoints(&mut self, scenario: &Scenario, topology: &Topology) {
+    pub(crate) fn judge_without_checkpoints(
+        &mut self,
+        scenario: &Scenario,
+        topology: &Topology,
+        hosted: Option<&HostedOperators>,
+    ) {
         if !scenario.checkpoint.are_off() {
             return;
         }
-        let graph = job_of(topology).map(|job| &job.graph);
-        let is_endless = is_endless(scenario, graph);
+        let is_endless = is_endless(scenario, hosted);
         let hidden = Vec::from_iter(
-            (topology.sinks().filter(|sink| commits(scenario, graph, sink)))
+            (topology.sinks().filter(|sink| commits(scenario, hosted, sink)))
                 .map(|sink| sink.name.as_str()),
         );
         let has_failed = self.has_failed_for_good()
@@ -43,7 +46,7 @@ impl RunOutcome {
                 false => format!("no row of {sinks} is visible while the job runs"),
             });
         }
-        let mut moving = sources_with_moving_start(scenario, graph);
+        let mut moving = sources_with_moving_start(scenario, hosted);
         let resumes =
             moving.extract_if(.., |name| scenario.auto_commit(name).is_some()).count() > 0;
         let skipping = moving.join(", ");
@@ -87,33 +90,25 @@ impl RunOutcome {
     }
 }
 
-fn sources_with_moving_start(scenario: &Scenario, graph: Option<&JobGraph>) -> Vec<String> {
+fn sources_with_moving_start(scenario: &Scenario, hosted: Option<&HostedOperators>) -> Vec<String> {
     let tables = scenario.origin.script().into_iter().flat_map(|parsed| parsed.script().sources());
     let tables = tables.filter(|table| has_moving_start(table)).map(|table| table.name.clone());
-    let chains = graph.iter().flat_map(|graph| &graph.chains);
-    let sources = chains.filter_map(|chain| chain.source.as_ref());
-    let sources = sources.filter(|source| source.has_moving_start);
-    tables.chain(sources.map(|source| source.name.clone())).collect()
+    tables.chain(hosted.iter().flat_map(|hosted| hosted.with_moving_start.clone())).collect()
 }
 
-fn is_endless(scenario: &Scenario, graph: Option<&JobGraph>) -> bool {
-    let chains = graph.iter().flat_map(|graph| &graph.chains);
-    let mut sources = chains.filter_map(|chain| chain.source.as_ref());
+fn is_endless(scenario: &Scenario, hosted: Option<&HostedOperators>) -> bool {
     scenario.input.endless
         || match scenario.origin.script() {
             Some(parsed) => parsed.is_endless(),
-            None => sources.any(|source| source.is_truncated || !source.topics.is_empty()),
+            None => hosted.is_some_and(|hosted| hosted.is_endless),
         }
 }
 
 /// Whether the user's sink commits its rows. The stand-ins for other sinks can do so, too.
-fn commits(scenario: &Scenario, graph: Option<&JobGraph>, sink: &Component) -> bool {
-    use JobSinkKind::{Committing, KafkaExactlyOnce};
-    match (scenario.origin.script(), graph) {
+fn commits(scenario: &Scenario, hosted: Option<&HostedOperators>, sink: &Component) -> bool {
+    match (scenario.origin.script(), hosted) {
         (Some(parsed), _) => parsed.committing_sinks().contains(sink.name.as_str()),
-        (None, Some(graph)) => graph.sinks.iter().any(|own| {
-            own.name == sink.name.as_str() && matches!(own.kind, Committing | KafkaExactlyOnce)
-        }),
+        (None, Some(hosted)) => hosted.committing.contains(&sink.name.to_string()),
         (None, None) => sink.has_transactions(),
     }
 }

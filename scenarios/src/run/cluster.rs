@@ -318,15 +318,12 @@ fn new_observer(
         observer.trace = Some(Box::new(recorder));
         observer.checkers.keep_expectations(record.brief_trace);
     }
-    if let Some((host, job)) = observer.host.as_mut().zip(setup.lasting_job.as_ref()) {
-        host.replace_job(job);
-    }
+    observer.host = setup.host.as_ref().map(|host| host.start(setup));
     if let Some(savepoint) = savepoint {
         let snapshot = savepoint.checkers_for(&description.dataflow);
         observer.checkers.inherit(log, savepoint.checkpoint(), &snapshot);
         observer.checkers.audit.auditor.inherit(&savepoint.auditor);
         observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions());
-        observer.host.iter_mut().for_each(|host| host.inherit(&savepoint.session));
     }
     if record.hard_inputs {
         observer.checkers.audit.auditor.count_hard_inputs();

@@ -13,13 +13,15 @@ use stormglass_verdict::finding::Violation;
 use stormglass_verdict::pending::{Pending, UnfinishedRun};
 
 use super::cluster::{JobRole, SimulatedCluster};
+use super::host::EndedRun;
 use super::inspect::{self, load, loss_proofs};
 use super::savepoint::hand_over;
 use super::setup::Setup;
 use super::topology_run::{Backlog, TopologyRun};
 use super::twins::baseline;
-use super::{fates, hosted, programs, sink_rows, warnings};
+use super::{fates, sink_rows, warnings};
 use crate::outcome::account::Identity;
+use crate::outcome::journal::Journals;
 use crate::outcome::results::ResultFacts;
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{Cause, Findings, InputFacts, RunOutcome, Shortfall, Unjudged, Verdict, Why};
@@ -99,16 +101,28 @@ pub(super) fn outcome(
     if let Some(reason) = scenario.unsimulated_reason() {
         outcome.findings.doubt(Cause::NotSimulated, Why::NotSimulated { reason: Name(reason) });
     }
-    programs::judge(cluster, &mut outcome);
-    let late_rows = hosted::judge(cluster, &mut outcome);
+    if let Some(topic) = &setup.topic {
+        outcome.children.add_run(&topic.children);
+    }
+    let mut ended = EndedRun { cluster, late_rows: Vec::new() };
+    if let Some(host) = &cluster.world.watcher().host {
+        host.check(&mut ended, &mut outcome);
+    }
+    for rows in outcome.rows.iter_mut().filter(|_| setup.record.rows == RowRecording::All) {
+        rows.read_back = sink_rows::read_back(cluster, rows);
+    }
     inspect::assumptions::add(cluster, progress.complete_at.is_some(), &mut outcome);
     outcome.checks.cold_sort_by_key(|result| result.check);
     hand_over::carry_caveats(setup, &mut outcome);
     hand_over::report_damage(cluster, &mut outcome);
     if setup.next_hand_over().is_none() || outcome.has_failed_for_good() {
-        outcome.judge_without_checkpoints(scenario, &setup.topology);
+        outcome.judge_without_checkpoints(
+            scenario,
+            &setup.topology,
+            setup.hosted_operators().as_ref(),
+        );
     }
-    fates::judge(cluster, late_rows, &mut outcome);
+    fates::judge(cluster, ended.late_rows, &mut outcome);
     require_audit(scenario, &mut outcome);
     outcome
 }
@@ -191,7 +205,10 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         } else {
             cluster.rows()
         },
-        children: observer.children.clone(),
+        children: Journals {
+            own: observer.host.as_ref().and_then(|host| host.journal()),
+            others: Vec::new(),
+        },
         refused: observer.metrics.refused.clone(),
         plan: resolved,
         aimed: cluster.setup.operations_in_time(&observer.request_times),

@@ -360,7 +360,7 @@ impl Collector<'_> {
             for id in spout.partitions.clone().filter(|id| spout.is_external || seen.insert(*id)) {
                 let end = Root::new(Partition(id), log.partitions[usize::from(id)].len());
                 let records = 0..if spout.is_external { 0 } else { end.offset() };
-                let tuples = self.outcome.children.carriers(spout);
+                let tuples = self.outcome.children.own.iter().flat_map(|own| own.carriers(spout));
                 let tuples = tuples.filter(|root| root.partition().0 == id).map(Root::offset);
                 account.add_partition(
                     dataflow,

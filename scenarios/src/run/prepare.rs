@@ -9,6 +9,7 @@ use stormglass_api::ids::ServiceId;
 use stormglass_api::log::{InputLog, ProducerRetry};
 use stormglass_api::topology::Topology;
 use stormglass_cluster::connector::BoundConnector;
+use stormglass_format::host::Hosting;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
@@ -23,6 +24,7 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
+use super::host::Host;
 use super::other_jobs::upstream::{self, Input};
 use super::setup::{RecordOptions, Setup, Submission, UpgradeSetup, table_input};
 
@@ -104,7 +106,7 @@ impl Setup {
         input: impl FnOnce(&Scenario, &Topology) -> Result<(Input, Plan), Diagnostic>,
     ) -> Result<Setup, Diagnostic> {
         scenario.check()?;
-        let mut scenario = scenario.try_drawn(seed)?.with_programs(registry.programs(), seed)?;
+        let mut scenario = scenario.try_drawn(seed)?.prepared(registry, seed)?;
         let rescale = take_rescale(&mut scenario, registry)?;
         let topology = scenario.initial_topology(registry, None)?;
         let (Input { mut log, published, topic, upstream, notes, pace }, mut plan) =
@@ -136,7 +138,7 @@ impl Setup {
         let mut topology = match &loaded {
             Some(script) => scenario.initial_topology(registry, Some(script))?,
             // Hosted operators get the start of the clock with their topology.
-            None if scenario.has_jar() && scenario.pace.epoch.is_some() => {
+            None if scenario.hosting() == Hosting::Job && scenario.pace.epoch.is_some() => {
                 scenario.initial_topology(registry, None)?
             }
             None => topology,
@@ -147,6 +149,7 @@ impl Setup {
             let operations = plan.operations.clone();
             UpgradeSetup { topologies, operations, index: 0, old_run: None }
         });
+        let host = registry.hosts::<Arc<dyn Host>>().find(|host| host.accepts(scenario.hosting()));
         Ok(Setup {
             scenario,
             topology,
@@ -163,7 +166,8 @@ impl Setup {
             fail_fast: false,
             savepoint: None,
             upgrade,
-            lasting_job: None,
+            host: host.cloned(),
+            suspends_expiry: false,
             scale_twins: Vec::new(),
             submitted: Vec::new(),
         })

@@ -6,6 +6,7 @@
 //! checkpoint with in-flight data needs the same tasks, because that data belongs to their
 //! channels. Flink can also rescale from it, but cannot change the job graph.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -18,7 +19,6 @@ use stormglass_cluster::model::checkpoint::{
 };
 use stormglass_cluster::model::files::{FileRef, SnapshotHandle};
 use stormglass_cluster::model::snapshot::Snapshot;
-use stormglass_flink_host::session::Session;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Role, Scenario};
 use stormglass_reference::dataflow::Dataflow;
@@ -43,15 +43,15 @@ pub struct Savepoint {
     /// The topology that took the savepoint.
     pub(super) topology: Arc<Topology>,
     /// Whether the next job differs in more than its parallelism. Its states have been compared.
-    pub(super) is_for_changed_job: bool,
+    pub is_for_changed_job: bool,
     /// Whether it has only the offsets of its checkpoint.
     pub(super) has_only_offsets: bool,
     /// The input, which the next deployment continues to read.
     pub(crate) log: InputLog,
     pub(crate) checkers: CheckerSnapshot,
     pub(crate) auditor: Auditor,
-    /// The calls of hosted chains, from which a JVM has their snapshots.
-    pub(crate) session: Session,
+    /// The state that the host of the job has saved.
+    pub host_state: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Savepoint {
@@ -89,7 +89,7 @@ impl Savepoint {
             log: log.clone(),
             checkers,
             auditor,
-            session: Session::default(),
+            host_state: None,
         })
     }
 

@@ -9,7 +9,7 @@ use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::deployments::{DeployedJob, Deployments};
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
-use stormglass_flink_host::job::LoadedJob;
+use stormglass_format::host::Hosting;
 use stormglass_format::plan::{Plan, PlannedOperation};
 use stormglass_format::scenario::{
     Guarantee, HandOver, InputSource, JobIdentity, Metric, Scenario,
@@ -22,6 +22,7 @@ use stormglass_verdict::checks::Warning;
 
 use crate::outcome::TopicFacts;
 use crate::outcome::rows::{RowRecorder, RowRecording};
+use crate::run::host::{Host, HostedOperators};
 use crate::run::savepoint::Savepoint;
 use crate::run::savepoint::old_run::OldRun;
 use crate::trace::Focus;
@@ -60,8 +61,10 @@ pub struct Setup {
     /// With the operation `upgrade`: all deployments. `topology` is that of the last, or within a
     /// run that of the current one.
     pub upgrade: Option<UpgradeSetup>,
-    /// The job that runs in place of a script on Flink, to find the rows that expiry changes.
-    pub lasting_job: Option<Arc<LoadedJob>>,
+    /// The host of the code that runs outside the simulator, if the job has any.
+    pub host: Option<Arc<dyn Host>>,
+    /// Whether a hosted script runs without a time to live, to find the rows that expiry changes.
+    pub suspends_expiry: bool,
     /// With `twins`: a scaled job without faults and operations, at its scale and at half of it.
     pub scale_twins: Vec<Setup>,
     /// Topologies that are submitted to the running cluster.
@@ -214,6 +217,10 @@ impl Setup {
         self.topic.as_ref().map_or(self.upstream.is_some(), |topic| !topic.held)
     }
 
+    pub(crate) fn hosted_operators(&self) -> Option<HostedOperators> {
+        self.host.as_ref()?.describe(&self.topology)
+    }
+
     /// Returns the index of the current deployment.
     pub(super) fn deployment(&self) -> usize {
         self.upgrade.as_ref().map_or(0, |life| life.index)
@@ -253,7 +260,7 @@ impl Setup {
     }
 
     /// Whether this job or one before it has faults or rare events.
-    pub(super) fn has_faults(&self) -> bool {
+    pub fn has_faults(&self) -> bool {
         !(self.plan.faults.is_empty() && self.plan.rare_events.is_empty())
             || self.upstream.as_ref().is_some_and(|upstream| upstream.setup.has_faults())
     }
@@ -266,7 +273,7 @@ impl Setup {
     }
 
     /// Returns the same job, input, seed and operations without faults and rare events.
-    pub(super) fn without_faults(mut self) -> Setup {
+    pub fn without_faults(mut self) -> Setup {
         self.plan.faults.clear();
         self.plan.rare_events.clear();
         for other in &mut self.submitted {
@@ -295,7 +302,7 @@ impl Setup {
     fn evaluates_queries(&self) -> bool {
         self.topology.is_sql()
             && (self.record.tables
-                || self.scenario.is_hosted_script()
+                || self.scenario.hosting() == Hosting::Script
                 || self.scenario.audits_all(self.log.len()))
     }
 

@@ -10,6 +10,7 @@ use stormglass_cluster::cluster::deployments::first_generation;
 use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
+use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{Guarantee, Harm};
 use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowField};
 use stormglass_reference_sql::meaning::ClockRange;
@@ -74,7 +75,7 @@ pub(super) fn compare_with_whole_input(
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
         clock,
         elapsed,
-        suspends_expiry: cluster.setup.lasting_job.is_some(),
+        suspends_expiry: cluster.setup.suspends_expiry,
         is_plan_checked_later: cluster.setup.next_hand_over().is_some_and(|how| !how.changes_job),
         outputs: &outputs,
         distinct_messages: &distinct_messages,
@@ -180,12 +181,12 @@ fn row_difference(
     if expected.are_records() {
         return record_difference(&cluster.setup, rows, expected, outcome);
     }
-    let table = super::hosted::read_back(cluster, rows).unwrap_or_else(|| rows.counts());
+    let table = read_back(cluster, rows).unwrap_or_else(|| rows.counts());
     let mut difference = expected.compare(&table);
     let compared = CheckFacts::new(CheckKind::WholeInput, Ok(())).with_subject(&expected.sink);
     let result = outcome.results.iter().find(|result| result.sink == expected.sink);
     let result = result.filter(|_| {
-        cluster.setup.scenario.is_hosted_script() || outcome.checks.contains(&compared)
+        cluster.setup.scenario.hosting() == Hosting::Script || outcome.checks.contains(&compared)
     });
     if let Some(table) = result.and_then(|result| without_repeated_outputs(rows, result)) {
         let lasting = expected.compare(&table);
@@ -325,4 +326,16 @@ pub(super) fn compare_with_topic(
         let subject = Subject::Component(Name(sink.name.to_string()));
         cluster.world.watcher_mut().checkers.report(subject, finding);
     }
+}
+
+/// Returns the count of each row in the table of a sink, if a real connector writes it.
+pub(super) fn read_back(
+    cluster: &SimulatedCluster,
+    rows: &SinkRows,
+) -> Option<BTreeMap<PublishedRow, i64>> {
+    let texts = cluster.world.watcher().host.as_ref()?.table(&rows.sink)?;
+    Some(count_rows(texts.iter().map(|text| PublishedRow {
+        values: [text.as_str().into()].into(),
+        fields: rows.fields.clone().into(),
+    })))
 }

@@ -98,7 +98,8 @@ impl Progress {
     pub(super) fn sample(&mut self, cluster: &SimulatedCluster, now: Instant) {
         let observer = cluster.world.watcher();
         let acking = !cluster.setup.scenario.recovery.takes_checkpoints();
-        let progress = || observer.metrics.progress(acking) + observer.children.progress();
+        let hosted = || observer.host.as_ref().map_or(0, |host| host.progress());
+        let progress = || observer.metrics.progress(acking) + hosted();
         let has_input_ended = now >= Instant::ZERO + self.input_duration;
         if now >= self.committed_at + COMMIT_SAMPLES {
             let commits = if acking { progress() } else { observer.metrics.checkpoints.completed };

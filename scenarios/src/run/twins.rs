@@ -212,8 +212,8 @@ fn offered_load(run: &RunOutcome, load: &LoadFacts) -> f64 {
 pub(super) fn results_without_expiry(origin: Setup) -> Option<Vec<ResultFacts>> {
     let mut setup = Setup { record: RecordOptions::default(), fail_fast: false, ..origin };
     if let Some(hosted) = &JobOracle::of(&setup.topology)?.hosted {
-        setup.lasting_job = Some(hosted.without_expiry().ok()??);
-        return Some(setup.run().results);
+        setup.suspends_expiry = hosted.engine.can_suspend_expiry().ok()?;
+        return setup.suspends_expiry.then(|| setup.run().results);
     }
     let deployed = setup.upgrade.iter_mut().flat_map(|life| &mut life.topologies);
     for topology in deployed.chain([&mut setup.topology]) {

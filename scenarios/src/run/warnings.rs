@@ -17,6 +17,7 @@ use stormglass_flink_rules::{DefectEffect, HazardKind, fine_times_of};
 use stormglass_format::UnusedKeys;
 use stormglass_format::allowance::Allowance;
 use stormglass_format::budget::Name;
+use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom};
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
@@ -43,7 +44,7 @@ const LOCK_WAIT_THRESHOLD: Span = Span::millis(500);
 /// Maximum number of records per file that are searched for the causes of defects of Flink.
 const SEARCHED_RECORDS: usize = 1_000;
 
-pub(super) fn component_name(component: &Component) -> Name {
+pub fn component_name(component: &Component) -> Name {
     Name(component.name.to_string())
 }
 
@@ -95,7 +96,7 @@ pub(super) fn of_run(
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(setup.sample_warnings());
     // Flink does not report its late records.
-    if outcome.flow.late > 0 || setup.scenario.is_hosted_script() {
+    if outcome.flow.late > 0 || setup.scenario.hosting() == Hosting::Script {
         warnings.extend(tight_watermarks(setup));
     }
     if setup.scenario.interval_during_backlog().is_some() {
@@ -190,7 +191,7 @@ fn known_defects(
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
     // A run shows whether a race has happened. Hosted Flink does not report late records.
     let differs = !outcome.findings.is_empty() || outcome.deviations().next().is_some();
-    let may_be_late = outcome.flow.late > 0 || scenario.is_hosted_script() && differs;
+    let may_be_late = outcome.flow.late > 0 || scenario.hosting() == Hosting::Script && differs;
     defects.retain(|defect| may_be_late || defect.kind.effect != DefectEffect::LateRows);
     let texts = defects.iter().map(|found| {
         (parsed.place(&found.location), parsed.sinks_at(&[&found.location]), found.kind.to_string())

@@ -57,16 +57,15 @@
 //! * [`configurable`] consists of the components that its settings list.
 //! * [`auctions`] generates records for SQL queries.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::RefUnwindSafe;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stormglass_api::ids::Root;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_cluster::connector::{Connector, ConnectorKind};
-use stormglass_multilang::Programs;
 use stormglass_sim::settings::{
     JsonSchema, Schema, SchemaGenerator, SettingsError, SettingsValue, TreeNode, read_strictly,
 };
@@ -93,14 +92,15 @@ pub mod topic;
 pub mod visits;
 pub mod words;
 
-/// Topologies and kinds of services by name. [`Registry::default`] contains the shipped ones.
+/// Topologies and kinds of services by name, and hosts. [`Registry::default`] contains the shipped
+/// topologies and services, and no host.
 #[derive(Clone)]
 pub struct Registry {
     factories: BTreeMap<String, Arc<dyn TopologyFactory + Send + Sync + RefUnwindSafe>>,
     generators: BTreeMap<String, Generator>,
     connectors: BTreeMap<&'static str, ConnectorKind>,
-    programs: Programs,
-    flink: Option<PathBuf>,
+    /// Their trait is defined above this crate, so their types are hidden here.
+    hosts: Vec<Arc<dyn Any + Send + Sync + RefUnwindSafe>>,
 }
 
 /// Creates a topology from its unparsed settings.
@@ -147,8 +147,7 @@ impl Default for Registry {
             factories: BTreeMap::new(),
             generators: BTreeMap::new(),
             connectors,
-            programs: Programs::Refused,
-            flink: None,
+            hosts: Vec::new(),
         };
         GENERATORS
             .iter()
@@ -231,24 +230,17 @@ impl Registry {
         self.connectors.insert(kind, ConnectorKind::new::<C>(kind));
         self
     }
-    /// Sets whether scenarios may start programs. By default they may not.
+    /// Adds a view of a host. Call `stormglass_scenarios::run::host::register` instead.
+    #[doc(hidden)]
     #[must_use]
-    pub fn with_programs(self, programs: Programs) -> Self {
-        Registry { programs, ..self }
+    pub fn with_host<H: Any + Send + Sync + RefUnwindSafe>(mut self, host: H) -> Self {
+        self.hosts.push(Arc::new(host));
+        self
     }
 
-    /// Sets the folder of the Flink on which jars run.
-    #[must_use]
-    pub fn with_flink(self, folder: PathBuf) -> Self {
-        Registry { flink: Some(folder), ..self }
-    }
-
-    pub fn flink(&self) -> Option<&Path> {
-        self.flink.as_deref()
-    }
-
-    pub fn programs(&self) -> &Programs {
-        &self.programs
+    /// Returns the hosts that were added as an `H`, the latest first.
+    pub fn hosts<H: Any>(&self) -> impl Iterator<Item = &H> {
+        self.hosts.iter().rev().filter_map(|host| (&**host as &dyn Any).downcast_ref())
     }
 
     /// Returns all kinds of services, in alphabetical order.

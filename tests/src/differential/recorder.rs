@@ -9,7 +9,7 @@ use stormglass_flink_host::graph::{JobSpec, ScriptSpec, ScriptTable};
 use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind, RefusalPhase, WrittenRecord};
-use stormglass_reference_sql::hosted::HostedDriver;
+use stormglass_flink_jobs::script::HostedDriver;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_plan::TableConnector;
 

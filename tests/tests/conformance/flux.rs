@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use stormglass::prelude::Hosts;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, StormGrouping};
-use stormglass_format::storm_topology::flux::{FluxComponent, FluxFiles, FluxTopology};
 use stormglass_multilang::Programs;
+use stormglass_multilang_jobs::flux::{FluxComponent, FluxFiles, FluxTopology};
+use stormglass_multilang_jobs::storm_job;
 use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
 
@@ -60,8 +62,8 @@ fn build(case: &Value) -> Result<Value, Diagnostic> {
         .filter(|_| arguments.contains(&"--env-filter"));
     let flux = FluxTopology::read(arguments[0], &FluxFiles { read: &read, filter, environment })?;
     let scenario = Scenario::from_tree(flux.scenario(), arguments[0], &[])?;
-    let topology = scenario.topology(&Registry::default())?;
-    let tasks = scenario.storm_job(&TopologyBuilder::new("")).tasks(&topology).into_iter();
+    let topology = scenario.topology(&Registry::default().with_hosts())?;
+    let tasks = storm_job(&scenario, &TopologyBuilder::new("")).tasks(&topology).into_iter();
     let tasks = tasks.map(|task| task.map_or("__acker", |task| &topology.component_of(task).name));
     let [spouts, bolts] = [true, false].map(|is_spout| {
         Value::from_iter(

@@ -12,6 +12,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
+use stormglass::prelude::Hosts;
 use stormglass_api::component::{self, Bolt, BoltContext, Record, Spout, SpoutContext};
 use stormglass_api::ids::Root;
 use stormglass_api::topology::Topology;
@@ -20,9 +21,9 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
-use stormglass_format::storm_topology::flux::json_tree;
 use stormglass_multilang::values::{StormFields, from_json, java_class, to_json};
 use stormglass_multilang::{Programs, StormJob};
+use stormglass_multilang_jobs::flux::json_tree;
 use stormglass_scenarios::outcome::{Verdict, Why};
 use stormglass_tests::runs::setup_with;
 use stormglass_topologies::Registry;

@@ -34,6 +34,23 @@ const RULES: &[Rule] = &[
         ],
     },
     Rule {
+        name: "hosts",
+        why: "scenario files, checkers and studies know no host; one plugs in through `Host`",
+        check: hosts,
+        counterexamples: &[
+            &[("scenarios/studies/Cargo.toml", "stormglass-jvm.workspace = true"), HOST_PACKAGE],
+            &[
+                ("scenarios/format/Cargo.toml", "a = { package = \"stormglass-jvm\" }"),
+                HOST_PACKAGE,
+            ],
+            &[("engine/a/Cargo.toml", "[dependencies.stormglass-jvm]"), HOST_PACKAGE],
+            &[
+                ("scenarios/Cargo.toml", "adapter.workspace = true"),
+                ("scenarios/adapters/a/Cargo.toml", "[package]\nname = \"adapter\""),
+            ],
+        ],
+    },
+    Rule {
         name: "engine layers",
         why: "a recovery mechanism acts on a task, and a worker drives both",
         check: engine_layers,
@@ -242,6 +259,9 @@ const FULL_FOLDER: [(&str, &str); ENTRIES + 1] = [
 
 const UPPER_PACKAGE: (&str, &str) = ("scenarios/a/b/Cargo.toml", "[package]\nname = \"upper\"");
 
+const HOST_PACKAGE: (&str, &str) =
+    ("engine/jvm/Cargo.toml", "[package]\nname = \"stormglass-jvm\"");
+
 const LONG: &str = "0123456789 0123456789 0123456789 0123456789 0123456789 \
                     0123456789 0123456789 0123456789 0123456789 0123456789";
 
@@ -313,15 +333,19 @@ fn has_word(line: &str, word: &str) -> bool {
     })
 }
 
-/// Reports manifests that name a package of a higher layer. Code can import no other package.
-fn layers(tree: &[Source]) -> Vec<String> {
+fn package_name(manifest: &Source) -> Option<&str> {
+    let name = manifest.text.lines().find_map(|line| line.strip_prefix("name = "));
+    name.map(|name| name.trim_matches('"'))
+}
+
+/// Reports each dependency for which `is_forbidden(dependent, dependency)` holds. Code can import
+/// no package that its manifest does not name.
+fn dependencies(tree: &[Source], is_forbidden: impl Fn(&Source, &Source) -> bool) -> Vec<String> {
     let manifests = tree.iter().filter(|source| source.path.ends_with("/Cargo.toml"));
-    let layer = |source: &Source| LAYERS.iter().position(|room| *room == source.top_folder());
     let mut complaints = Vec::new();
     for upper in manifests.clone() {
-        let name = upper.text.lines().find_map(|line| line.strip_prefix("name = "));
-        let Some(package) = name.map(|name| name.trim_matches('"')) else { continue };
-        for lower in manifests.clone().filter(|lower| layer(lower) < layer(upper)) {
+        let Some(package) = package_name(upper) else { continue };
+        for lower in manifests.clone().filter(|lower| is_forbidden(lower, upper)) {
             for (number, line) in lower.lines() {
                 let key = line.split('=').next().unwrap_or_default().trim();
                 if key.split(['.', ']']).any(|part| part == package)
@@ -333,6 +357,27 @@ fn layers(tree: &[Source]) -> Vec<String> {
         }
     }
     complaints
+}
+
+fn layers(tree: &[Source]) -> Vec<String> {
+    let layer = |source: &Source| LAYERS.iter().position(|room| *room == source.top_folder());
+    dependencies(tree, |lower, upper| layer(lower) < layer(upper))
+}
+
+/// Reports core packages that depend on a host or an adapter. As no core package does so directly,
+/// none does so through another.
+fn hosts(tree: &[Source]) -> Vec<String> {
+    const ELSEWHERE: [&str; 6] =
+        ["flink", "flink-host", "instances", "jvm", "multilang", "programs"];
+    let is_host = |manifest: &Source| {
+        let name = package_name(manifest).and_then(|name| name.strip_prefix("stormglass-"));
+        manifest.path.split('/').any(|folder| matches!(folder, "hosts" | "adapters"))
+            || name.is_some_and(|name| ELSEWHERE.contains(&name))
+    };
+    let is_core = |manifest: &Source| {
+        matches!(manifest.top_folder(), "sim" | "engine" | "scenarios") && !is_host(manifest)
+    };
+    dependencies(tree, |dependent, dependency| is_core(dependent) && is_host(dependency))
 }
 
 /// Modules of the engine from the lowest layer to the highest.

@@ -31,6 +31,7 @@ use crate::cli::script::{self, ScriptArgs};
 use crate::cli::values;
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, Error};
+use crate::files::hosts::Hosts;
 use crate::files::{self, Files, Inventory};
 use crate::page::Terminal;
 use crate::plot::{png, svg};
@@ -148,8 +149,8 @@ fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     // A script names no program itself, so these are the files of the command line.
     let is_script = Inventory::of(&args.file, &settings).is_only_sql;
     let programs = if is_script { &Programs::allowed() } else { registry.programs() };
-    let scenario = with_script(scenario)?.with_programs(programs, 0)?;
     let registry = &registry.clone().with_programs(programs.clone());
+    let scenario = with_script(scenario)?.prepared(registry, 0)?;
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgAction, Args};
 use stormglass_flink::upgrade::UpgradeOptions;
 use stormglass_flink::upgrade::edits::{ScriptEdits, ScriptVersion, implied_values};
+use stormglass_flink_jobs::load_script;
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::help::heading;
 use stormglass_topologies::Registry;
@@ -22,6 +23,7 @@ use super::upgrade::saved::UpgradeCase;
 use super::upgrade::versions::{DEFAULT_RECORDS, ProjectVersion, check_inputs, shared_input};
 use crate::command::result::{CommandResult, Error};
 use crate::files;
+use crate::files::hosts::Hosts;
 use crate::page::Terminal;
 use crate::text::json::versioned::ResultJson;
 use crate::text::script::engine;
@@ -216,7 +218,7 @@ pub fn review(args: &ReviewArgs, registry: &Registry) -> Result<CommandResult, E
         old: args.base.as_ref().unwrap_or(&check.file).clone(),
         new: name.clone(),
         main_file: new.project.script.jobs.first().unwrap_or(name).clone(),
-        engine: engine(new.scenario.load_script(&new.registry)?.as_ref()),
+        engine: engine(load_script(&new.scenario, new.registry.flink_host())?.as_ref()),
         is_changed: true,
         findings: Vec::new(),
     };

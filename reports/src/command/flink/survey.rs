@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use stormglass_flink_host::graph::JobSinkKind;
 use stormglass_flink_host::protocol::HostFailureKind;
 use stormglass_flink_host::survey::{KEYS, Survey};
+use stormglass_flink_jobs::{SurveyedJar, survey_jar};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
-use stormglass_format::{SurveyedJar, survey_jar};
 use stormglass_harness::help::heading;
 use stormglass_harness::output::Unwritable;
 use stormglass_runner::verdict::Verdict;
@@ -17,6 +17,7 @@ use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
 use crate::command::result::{CommandResult, Error};
+use crate::files::hosts::Hosts;
 use crate::files::{self, JobKind};
 use crate::page::Terminal;
 use crate::report::Page;
@@ -50,7 +51,7 @@ pub fn survey(args: &SurveyArgs, registry: &Registry) -> Result<CommandResult, E
         return Err(Diagnostic::new(taken, "it exists already").help("move or delete it").into());
     }
     let on_step = |step: &str| note!("note: {step}");
-    let found = survey_jar(jar, &args.settings, &folder, registry, &on_step)?;
+    let found = survey_jar(jar, &args.settings, &folder, registry.flink_host(), &on_step)?;
     for (file, source) in &found.files {
         let values = found.survey.samples.get(source).into_iter().flatten().flatten();
         std::fs::create_dir_all(&folder)

@@ -8,7 +8,7 @@ use stormglass_api::component::ComponentError;
 use stormglass_flink_host::graph::{JobGraph, JobSpec, ScriptSpec, ScriptTable};
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
-use stormglass_reference_sql::hosted::HostedDriver;
+use stormglass_flink_jobs::script::HostedDriver;
 use stormglass_reference_sql::meaning::Row;
 use stormglass_reference_sql::schedule::Schedule;
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::HostFailure;
+use stormglass_flink_jobs::script::target_name;
 use stormglass_flink_rules::HazardKind;
-use stormglass_reference_sql::hosted::target_name;
 use stormglass_reference_sql::meaning::{Meaning, OpenCause, RowCounts, sorted_maps};
 use stormglass_reference_sql::schedule::{Schedule, ScheduleResult, SinkChanges};
 use stormglass_sim::settings::SettingsError;

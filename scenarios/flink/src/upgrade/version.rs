@@ -9,12 +9,11 @@ use stormglass_api::topology::Topology;
 use stormglass_audit::auditor::Auditor;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
-use stormglass_reference_sql::hosted::HostedDriver;
-use stormglass_reference_sql::hosted::topology::{
-    check_tables, column_types, insert_into, with_sorted_maps,
-};
+use stormglass_flink_jobs::script::HostedDriver;
+use stormglass_flink_jobs::script::topology::{check_tables, insert_into};
 use stormglass_reference_sql::meaning::{Meaning, RowCounts};
 use stormglass_reference_sql::naive::SinkQuery;
+use stormglass_reference_sql::run_oracle::on_flink::{column_types, with_sorted_maps};
 use stormglass_reference_sql::schedule::{
     InputStep, Schedule, ScheduleDriver, SinkChanges, StepEnd, StepRecord, visible_table,
 };

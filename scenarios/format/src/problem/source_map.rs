@@ -57,7 +57,7 @@ impl fmt::Display for ScriptPlace {
 
 impl Diagnostic {
     /// Places the error at a range of the script that is its source.
-    pub(crate) fn in_script(self, text: &str, range: Range<usize>) -> Diagnostic {
+    pub fn in_script(self, text: &str, range: Range<usize>) -> Diagnostic {
         let ScriptPlace { file, line, .. } = ScriptPlace::new(&self.source, text, range.start);
         let location = SourceLocation { line, ..SourceLocation::from_range(text, range) };
         Diagnostic { source: file, ..self }.at(location)

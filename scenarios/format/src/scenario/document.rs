@@ -4,16 +4,17 @@
 //! the tree, from which typed values are read. Overrides are located as if they were
 //! lines appended to the text, so one kind of location covers both.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::effective_text;
 use stormglass_flink_rules::options::{DEFAULTS, FlinkOptions};
-use stormglass_multilang::{Programs, PythonFile};
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };
@@ -29,8 +30,6 @@ use super::fault::line::expand_lines;
 use super::overrides::{Alternative, Override};
 use super::script::{ScenarioScript, flink_version, release_number};
 use super::topology::component::FunctionSpec;
-use super::topology::jar::first_topic;
-use crate::jar::stand_in;
 use crate::problem::source_map::project_marks;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 use crate::secrets::{Secrets, hide_in_snippet, hide_in_toml, hide_in_tree};
@@ -49,6 +48,9 @@ const KEYS_OF_JAR: &str = "implied-by-jar";
 /// The table in which a text holds the keys that the sample of each topic implies.
 const KEYS_OF_SAMPLES: &str = "implied-by-samples";
 
+/// The key with the stub of a script that only its host can plan.
+pub const STAND_IN_KEY: &str = "scripts.stand-in";
+
 /// Shipped keys that a scenario can start from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "a base", plural = "bases")]
@@ -60,29 +62,15 @@ pub enum ScenarioBase {
 /// Returns the text of a file that a scenario names.
 pub type FileReader<'a> = dyn Fn(&str) -> Result<String, Diagnostic> + 'a;
 
-type PythonFiles = BTreeMap<String, Arc<PythonFile>>;
-
-#[derive(Debug)]
-struct PythonCode(Arc<PythonFile>);
-
-impl JsonFunctions for PythonCode {
-    fn call(&self, name: &str, arguments: &str) -> Result<String, String> {
-        self.0.call(name, arguments)
-    }
-}
-
-#[derive(Clone, Default)]
-struct RunPrograms {
-    /// The source of their answers, and the seed.
-    source: (Programs, u64),
-    files: PythonFiles,
-}
+/// Returns the code of a file that `topology.functions` names.
+type FunctionFiles<'a> = dyn Fn(&str) -> Option<Box<dyn JsonFunctions>> + 'a;
 
 #[derive(Clone, Default)]
 struct Document {
     /// False if the scenario was built in Rust. All other fields are then empty.
     is_written: bool,
-    programs: RunPrograms,
+    /// What the host has prepared for one run.
+    host_state: Option<Arc<dyn Any + Send + Sync + RefUnwindSafe>>,
     file: Arc<ParsedFile>,
     /// Overrides of the seed's alternatives.
     drawn: Vec<Override>,
@@ -131,7 +119,7 @@ impl Document {
         let script = if script_keys(&earlier.0.tree) == script_keys(&tree) {
             earlier.0.script.clone()
         } else {
-            file.script(&tree, &PythonFiles::new())?.map(Arc::new)
+            file.script(&tree, &|_| None)?.map(Arc::new)
         };
         if let Some(script) = &script {
             tree = with_implied_keys(tree, script, &samples).map_err(locate)?;
@@ -180,7 +168,7 @@ fn runs_on_flink(tree: &TreeNode) -> bool {
 }
 
 fn stand_in_text(tree: &TreeNode) -> Option<&str> {
-    tree.find(stand_in::KEY).filter(|_| runs_on_flink(tree))?.as_text()
+    tree.find(STAND_IN_KEY).filter(|_| runs_on_flink(tree))?.as_text()
 }
 
 /// All that a parsed script depends on: its name, texts, engine and release; options; and job.
@@ -300,6 +288,11 @@ fn add_samples(implied: &mut TreeNode, samples: &TreeNode) -> Result<(), Setting
     Ok(())
 }
 
+/// Returns the one of a jar's topics that becomes the scenario's `input`.
+pub fn first_topic<'a>(keys: impl Iterator<Item = &'a String>) -> Option<&'a String> {
+    keys.min_by_key(|key| (*key != "input", *key))
+}
+
 /// Applies the keys of a scenario to those that its jar implies. One topic becomes `input`.
 fn over_keys_of_jar(mut written: TreeNode, mut tree: TreeNode) -> Result<TreeNode, SettingsError> {
     let names = tree.find("topics").into_iter().flat_map(TreeNode::entries);
@@ -340,7 +333,7 @@ impl PartialEq for SourceText {
 
 impl SourceText {
     /// Parses a text and applies overrides to it. The script of `earlier` is not parsed again.
-    pub(crate) fn read(
+    pub fn read(
         text: &str,
         source: &str,
         settings: &[impl Into<Override> + Clone],
@@ -407,7 +400,7 @@ impl SourceText {
     }
 
     /// Appends the keys that a jar implies to the text.
-    pub(crate) fn with_keys_of_jar(&self, keys: TreeNode) -> Result<SourceText, Diagnostic> {
+    pub fn with_keys_of_jar(&self, keys: TreeNode) -> Result<SourceText, Diagnostic> {
         self.with_table(KEYS_OF_JAR, keys)
     }
 
@@ -430,7 +423,7 @@ impl SourceText {
         ParsedFile::clone(&self.0.file).append(implied)?.document(self)
     }
 
-    pub(crate) fn has_keys_of_jar(&self) -> bool {
+    pub fn has_keys_of_jar(&self) -> bool {
         self.0.file.tree.get(KEYS_OF_JAR).is_some()
     }
 
@@ -450,7 +443,7 @@ impl SourceText {
     }
 
     /// Returns the options with which the script starts.
-    pub(crate) fn flink_options(&self) -> Vec<(String, String)> {
+    pub fn flink_options(&self) -> Vec<(String, String)> {
         script_keys(&self.0.tree).1
     }
 
@@ -468,29 +461,27 @@ impl SourceText {
         script_keys(&self.0.tree) == script_keys(&other.0.tree)
     }
 
-    /// Returns a copy for one run, whose script calls the functions of these files.
-    pub(crate) fn with_programs(
+    /// Returns a copy for one run that holds the state of its host. The functions of its script
+    /// call the code that `open` returns.
+    ///
+    /// # Errors
+    /// If the scenario was built in Rust.
+    pub fn with_host_state(
         &self,
-        source: (Programs, u64),
-        files: PythonFiles,
+        state: Arc<dyn Any + Send + Sync + RefUnwindSafe>,
+        open: &FunctionFiles<'_>,
     ) -> Result<SourceText, Diagnostic> {
         let document = &*self.0;
         if !document.is_written {
             let message = "a scenario built in Rust has no folder for its programs";
             return Err(Diagnostic::new("", message).help("parse it from a text"));
         }
-        let script = document.file.script(&document.tree, &files)?.map(Arc::new);
-        let programs = RunPrograms { source, files };
-        Ok(SourceText(Arc::new(Document { script, programs, ..document.clone() })))
+        let script = document.file.script(&document.tree, open)?.map(Arc::new);
+        Ok(SourceText(Arc::new(Document { script, host_state: Some(state), ..document.clone() })))
     }
 
-    pub(crate) fn programs(&self) -> (Programs, u64) {
-        self.0.programs.source.clone()
-    }
-
-    /// Returns the files whose functions the script of a run calls.
-    pub fn python_files(&self) -> impl Iterator<Item = &PythonFile> {
-        self.0.programs.files.values().map(|file| &**file)
+    pub fn host_state<T: Any>(&self) -> Option<&T> {
+        (self.0.host_state.as_deref()? as &dyn Any).downcast_ref()
     }
 
     /// Returns a copy with a seed's alternatives applied. The user's overrides take precedence.
@@ -559,7 +550,7 @@ impl SourceText {
     }
 
     /// Whether the cluster has Flink's defaults, as under `--flink-config`.
-    pub(crate) fn has_flink_profile(&self) -> bool {
+    pub fn has_flink_profile(&self) -> bool {
         self.document().and_then(|tree| tree.find("cluster.profile")?.as_text()) == Some("flink")
     }
 
@@ -577,11 +568,11 @@ impl SourceText {
         self.error_at(path, |found| found.key, message.into())
     }
     /// Converts a validation error to a diagnostic at its key path.
-    pub(crate) fn locate_invalid(&self, wrong: InvalidValue) -> Diagnostic {
+    pub fn locate_invalid(&self, wrong: InvalidValue) -> Diagnostic {
         self.error_at_value(&wrong.path, wrong.message).help(wrong.help)
     }
     /// Converts an error with a byte range to a diagnostic with line and column.
-    pub(crate) fn locate_error(&self, mistake: SettingsError) -> Diagnostic {
+    pub fn locate_error(&self, mistake: SettingsError) -> Diagnostic {
         let span = if self.0.is_written { mistake.span } else { 0..0 };
         self.0.file.diagnostic(SettingsError { span, ..mistake })
     }
@@ -696,7 +687,7 @@ impl ParsedFile {
     fn script(
         &self,
         tree: &TreeNode,
-        files: &PythonFiles,
+        open: &FunctionFiles<'_>,
     ) -> Result<Option<ScenarioScript>, Diagnostic> {
         let Some((node, name, text)) = named_script(tree) else { return Ok(None) };
         let Some(text) = text else {
@@ -712,9 +703,7 @@ impl ParsedFile {
             let spec = FunctionSpec::read(value)?;
             let result = parse_type(&spec.returns)
                 .map_err(|error| value.error(error.message, error.help))?;
-            let code = files
-                .get(&spec.file)
-                .map(|file| Arc::new(JsonCode(Box::new(PythonCode(Arc::clone(file))))) as _);
+            let code = open(&spec.file).map(|file| Arc::new(JsonCode(file)) as _);
             Ok(UserFunction { name: key.clone(), result, code })
         };
         let functions = tree.find("topology.functions").into_iter().flat_map(TreeNode::entries);
@@ -808,7 +797,7 @@ pub(super) fn add_script(scenario: &mut TreeNode, file: &str, script: &str) {
 }
 
 /// Writes a table as TOML. `path` is empty, or ends with a dot.
-pub(crate) fn to_toml(table: &TreeNode, path: &str) -> String {
+pub fn to_toml(table: &TreeNode, path: &str) -> String {
     let is_section = |entry: &&TreeEntry| {
         !entry.value.entries().is_empty() && (path.is_empty() || entry.value.to_string().len() > 60)
     };
@@ -838,7 +827,7 @@ pub(crate) fn to_toml(table: &TreeNode, path: &str) -> String {
 }
 
 /// Parses compiled-in TOML. Locations are cleared, because the keys are merged into other texts.
-pub(crate) fn parse_shipped(text: &str) -> TreeNode {
+pub fn parse_shipped(text: &str) -> TreeNode {
     let mut document = parse(text, 0).expect("a test reads it");
     document.locate(&(0..0));
     document

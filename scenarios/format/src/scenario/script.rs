@@ -6,7 +6,6 @@ use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
 use stormglass_api::topology::Delivery;
-use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_rules::options::table::{Effect, STATE_BACKEND};
 use stormglass_flink_rules::options::{FlinkOptions, ScenarioKey};
 use stormglass_flink_rules::{DefectEffect, FlinkDefect, flink_defects, is_bounded};
@@ -18,7 +17,6 @@ use stormglass_sql_plan::{
 };
 
 use super::document::{add_script, parse_shipped};
-use super::topology::jar::is_jar;
 use crate::problem::Diagnostic;
 use crate::problem::source_map::{
     LEFT_OUT_MARK, STATELESS_MARK, ScriptPlace, marked, unread_reason,
@@ -457,14 +455,14 @@ pub fn release_number(name: &str) -> Option<[u8; 2]> {
     numbers.first_chunk().copied().filter(|_| numbers.len() <= 3)
 }
 
-/// Returns the known release whose rules are nearest to those of an installation.
-pub fn release_of(flink: &FlinkInstallation) -> &'static str {
-    if flink.version.starts_with("1.") { "1.20" } else { "2.3" }
-}
-
 /// Whether a name on the command line is that of a script.
 pub fn is_script(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("sql"))
+}
+
+/// Whether a name on the command line is that of a jar.
+pub fn is_jar(name: &str) -> bool {
+    Path::new(name).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("jar"))
 }
 
 /// Returns the folder to which the files of a scenario are relative. For a script or a jar that is

@@ -11,11 +11,9 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
 use super::topology::component::{ComponentSpec, FunctionSpec, StormSettings};
-use super::topology::jar::JarSettings;
 use super::topology::vertex::Vertex;
 
 pub(super) mod component;
-pub(super) mod jar;
 pub(super) mod vertex;
 
 /// The topology to run, and its parallelism.
@@ -107,7 +105,7 @@ pub struct TopologyChoice {
     /// small cluster. Keys of the scenario override these. In `parallelism`, "*" stands for all
     /// chains that can be rescaled.
     #[setting(default, not_drawn = "a generated job starts no program")]
-    pub jar: Option<JarSettings>,
+    pub jar: Option<TopologySettings>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
@@ -125,14 +123,9 @@ impl TopologyChoice {
         self.sinks.get(sink) == Some(&Delivery::Idempotent)
             || self.upserts.iter().any(|name| name == sink)
     }
-
-    /// Whether a key of `parallelism` stands for all chains of a jar.
-    pub(crate) fn means_all_chains(&self, key: &str) -> bool {
-        self.jar.is_some() && key == JarSettings::ALL_CHAINS
-    }
 }
 
-/// Unparsed settings of a registered topology, as a table that the registry reads. Equality ignores
+/// Unparsed settings of a registered topology or a host, which reads this table. Equality ignores
 /// source locations and the order of keys.
 #[derive(Clone, Debug, Default)]
 pub struct TopologySettings(pub TreeNode);

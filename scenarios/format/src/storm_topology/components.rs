@@ -1,36 +1,31 @@
-//! The topology of `topology.components`, and the permission to start its programs.
+//! The topology of `topology.components`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Map, Value as Json};
 use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
-use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::builder::{ComponentBuilder, TopologyBuilder};
 use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_api::value::Value;
-use stormglass_multilang::values::StormFields;
-use stormglass_multilang::{
-    ACKED_STREAM, ChildProgram, Programs, PythonFile, ShellBolt, ShellSpec, ShellSpout, StormJob,
-};
+use stormglass_external::ACKED_STREAM;
+use stormglass_external::values::StormFields;
 use stormglass_sim::settings::{SettingsTree, TreeNode, suggest};
 use stormglass_sim::time::Span;
 
-use crate::problem::{Diagnostic, InvalidValue, invalid};
-use crate::scenario::{
-    ComponentInput, ComponentRole, ComponentSpec, Scenario, StormGrouping, folder_of,
-};
-use crate::secrets::Secrets;
+use crate::problem::{InvalidValue, invalid};
+use crate::scenario::{ComponentInput, ComponentRole, ComponentSpec, Scenario, StormGrouping};
 
 /// The fields of Storm's `KafkaSpout`.
-pub(crate) const KAFKA_FIELDS: [&str; 5] = ["topic", "partition", "offset", "key", "value"];
+pub const KAFKA_FIELDS: [&str; 5] = ["topic", "partition", "offset", "key", "value"];
 /// The key of a Kafka spout's `conf` that has the name of its topic.
-pub(crate) const KAFKA_TOPIC: &str = "topic";
-const KRYO: &str = "topology.kryo.register";
-pub(super) const TICKS: &str = "topology.tick.tuple.freq.secs";
-/// The settings of Storm, among the defaults below, that a component may override.
-const PER_COMPONENT: [&str; 3] = [TICKS, "topology.max.spout.pending", "topology.debug"];
+pub const KAFKA_TOPIC: &str = "topic";
+pub const TICKS: &str = "topology.tick.tuple.freq.secs";
 /// Maximum number of processes of a run.
 const MAX_CHILDREN: u64 = 200;
+
+/// Adds the spout or bolt with this name, which is a program, without its inputs.
+pub type AddProgram<'a> = dyn for<'b> Fn(&'b mut TopologyBuilder, &str) -> Result<&'b mut ComponentBuilder, InvalidValue>
+    + 'a;
 
 /// Holds the name of the topic, which it emits with each record.
 #[derive(Clone, Debug)]
@@ -58,7 +53,7 @@ impl Spout for KafkaSpout {
 }
 
 /// Converts a table of settings. TOML has no null, so a text may be a [`Value::json`].
-pub(super) fn json_table(table: &TreeNode) -> Map<String, Json> {
+pub fn json_table(table: &TreeNode) -> Map<String, Json> {
     fn convert(node: &TreeNode) -> Json {
         match &node.tree {
             SettingsTree::Table(_) => json_table(node).into(),
@@ -79,7 +74,7 @@ fn names(fields: &[String]) -> Vec<&str> {
 }
 
 impl ComponentSpec {
-    fn declared_streams(&self) -> BTreeMap<String, Vec<String>> {
+    pub fn declared_streams(&self) -> BTreeMap<String, Vec<String>> {
         let mut streams = self.streams.clone();
         if !self.fields.is_empty() {
             streams.insert(DEFAULT_STREAM.into(), self.fields.clone());
@@ -91,89 +86,8 @@ impl ComponentSpec {
 }
 
 impl Scenario {
-    fn program(
-        &self,
-        command: Vec<String>,
-        env: BTreeMap<String, String>,
-        folder: &str,
-    ) -> ChildProgram {
-        let (programs, seed) = self.origin.programs();
-        let folder = folder_of(self.origin.source()).join(folder);
-        ChildProgram {
-            command,
-            env,
-            folder,
-            timeout: self.topology.storm.timeout,
-            seed,
-            programs,
-            secrets: self.origin.secrets(),
-        }
-    }
-
-    fn component_program(&self, spec: &ComponentSpec) -> ChildProgram {
-        self.program(spec.command.clone(), spec.env.clone(), &self.topology.storm.folder)
-    }
-
-    /// Whether the job has child processes.
-    pub fn has_programs(&self) -> bool {
-        !self.topology.functions.is_empty()
-            || self.topology.components.values().any(|spec| spec.kind.is_program())
-    }
-
-    /// Returns the scenario of one run, whose children get their answers from `programs`.
-    ///
-    /// # Errors
-    /// If it has programs, and these are refused. The error lists them.
-    pub fn with_programs(mut self, programs: &Programs, seed: u64) -> Result<Scenario, Diagnostic> {
-        let python = |file: &String| {
-            self.program(vec![PythonFile::INTERPRETER.into(), file.clone()], BTreeMap::new(), "")
-        };
-        let files = self.topology.functions.values().map(|function| &function.file);
-        let files = BTreeMap::from_iter(files.map(|file| (file.clone(), python(file))));
-        let shells = self.topology.components.values().filter(|spec| spec.kind.is_program());
-        let all = shells.map(|spec| self.component_program(spec)).chain(files.values().cloned());
-        let all = Vec::from_iter(all);
-        let commands: BTreeSet<String> = all.iter().map(|program| format!("\n{program}")).collect();
-        if commands.is_empty() {
-            return Ok(self);
-        }
-        if let Programs::Refused = programs {
-            let commands = String::from_iter(commands);
-            let mut help = format!("add --allow-programs if you trust these commands:{commands}");
-            if Secrets::names_in(&commands).next().is_some() {
-                help += "\nstand-ins hide parts of them: read these in the file";
-            }
-            let problem = Diagnostic::new(self.origin.source(), "this job would start programs");
-            return Err(problem.help(help));
-        }
-        let programs = programs.for_job(&all);
-        let open = |program| {
-            Arc::new(PythonFile::new(ChildProgram { programs: programs.clone(), seed, ..program }))
-        };
-        let files = files.into_iter().map(|(name, program)| (name, open(program))).collect();
-        self.origin = self.origin.with_programs((programs, seed), files)?;
-        Ok(self)
-    }
-
-    /// Returns the defaults of Storm that children commonly read.
-    fn storm_defaults(&self) -> Json {
-        json!({
-            "storm.id": format!("{}-1-0", self.topology.name),
-            "storm.cluster.mode": "distributed",
-            "topology.name": self.topology.name,
-            "topology.workers": self.cluster.workers,
-            "topology.acker.executors": null,
-            "topology.debug": false,
-            "topology.enable.message.timeouts": true,
-            "topology.max.spout.pending": null,
-            "topology.message.timeout.secs": self.acking.message_timeout.as_secs_f64() as u64,
-            "topology.shellbolt.max.pending": 100,
-            TICKS: null,
-        })
-    }
-
     /// Returns the sinks for the streams of programs that nothing reads: name, emitter and stream.
-    fn result_sinks(&self, builder: &TopologyBuilder) -> Vec<[String; 3]> {
+    pub fn result_sinks(&self, builder: &TopologyBuilder) -> Vec<[String; 3]> {
         let mut sinks = Vec::new();
         for (name, spec) in
             self.topology.components.iter().filter(|(_, spec)| spec.kind.is_program())
@@ -190,7 +104,7 @@ impl Scenario {
     }
 
     /// Returns the streams of a component that are read, and whether each is direct.
-    fn read_streams(&self, builder: &TopologyBuilder, emitter: &str) -> BTreeMap<String, bool> {
+    pub fn read_streams(&self, builder: &TopologyBuilder, emitter: &str) -> BTreeMap<String, bool> {
         let inputs = self.topology.components.values().flat_map(|spec| &spec.inputs);
         let inputs = inputs.filter(|input| input.from == emitter);
         let own = inputs.map(|input| (&*input.stream, input.grouping == StormGrouping::Direct));
@@ -199,73 +113,20 @@ impl Scenario {
             .collect()
     }
 
-    /// Returns the facts that the programs share, if they are added to `builder`.
-    pub fn storm_job(&self, builder: &TopologyBuilder) -> StormJob {
-        let storm = &self.topology.storm;
-        let mut conf = self.storm_defaults().as_object().cloned().unwrap_or_default();
-        conf.extend(json_table(&storm.conf.0));
-        if let Some(Json::Array(classes)) = conf.get(KRYO) {
-            // Storm turns the list into a map from classes to their serializers.
-            let entries = |json: &Json| {
-                json.as_object().cloned().unwrap_or_else(|| {
-                    json.as_str().map(|class| (class.into(), Json::Null)).into_iter().collect()
-                })
-            };
-            conf.insert(KRYO.into(), classes.iter().flat_map(entries).collect());
-        }
-        let hidden_sinks = self.result_sinks(builder).into_iter().map(|[name, ..]| name).collect();
-        StormJob { conf, hidden_sinks, is_strict: storm.strict }
-    }
-
-    fn shell_spec(
-        &self,
-        name: &str,
-        builder: &TopologyBuilder,
-        job: &Arc<StormJob>,
-    ) -> Result<ShellSpec, InvalidValue> {
-        let (spec, defaults) = (&self.topology.components[name], self.storm_defaults());
-        let mut conf = json_table(&spec.conf.0);
-        conf.retain(|key, _| {
-            PER_COMPONENT.contains(&key.as_str())
-                || defaults.get(key).is_none() && key != "topology.subprocess.timeout.secs"
-        });
-        let tick = match conf.get(TICKS).unwrap_or(&job.conf[TICKS]) {
-            Json::Null => None,
-            period if let Some(seconds @ ..=86_400) = period.as_u64() => {
-                Some(Span::secs(seconds)).filter(|_| seconds > 0)
-            }
-            other => {
-                let message = format!("{TICKS} is {other}");
-                let help = "write whole seconds, up to a day";
-                return invalid(format!("topology.components.{name}.conf"), message, help);
-            }
-        };
-        let direct =
-            self.read_streams(builder, name).into_iter().filter(|(_, is_direct)| *is_direct);
-        Ok(ShellSpec {
-            program: Arc::new(self.component_program(spec)),
-            streams: spec.declared_streams(),
-            direct_streams: direct.map(|(stream, _)| stream).collect(),
-            conf,
-            tick,
-            idle_calls: self.topology.storm.idle_calls,
-            job: Arc::clone(job),
-        })
-    }
-
     /// Adds `topology.components`. Each replaces the component with its name.
-    pub(crate) fn add_components(&self, builder: &mut TopologyBuilder) -> Result<(), InvalidValue> {
+    pub(crate) fn add_components(
+        &self,
+        builder: &mut TopologyBuilder,
+        add_program: &AddProgram<'_>,
+    ) -> Result<(), InvalidValue> {
         let components = &self.topology.components;
         components.keys().for_each(|name| builder.remove(name));
-        let (job, sinks) = (Arc::new(self.storm_job(builder)), self.result_sinks(builder));
+        let sinks = self.result_sinks(builder);
         for (name, spec) in components {
             let topic = if self.topics.contains_key(name) { name } else { "input" };
-            let shell = || self.shell_spec(name, builder, &job);
             let component = match spec.kind {
-                ComponentRole::Bolt => builder.bolt(name, ShellBolt::new(shell()?), spec.tasks),
-                ComponentRole::Spout => {
-                    builder.spout(name, ShellSpout::new(shell()?), spec.tasks).reads(topic)
-                }
+                ComponentRole::Bolt => add_program(builder, name)?,
+                ComponentRole::Spout => add_program(builder, name)?.reads(topic),
                 ComponentRole::KafkaSpout => {
                     let real = spec.conf.0.find(KAFKA_TOPIC).and_then(TreeNode::as_text);
                     let spout = KafkaSpout(real.unwrap_or(topic).into());
@@ -337,7 +198,7 @@ fn declared_fields(builder: &TopologyBuilder) -> DeclaredFields<'_> {
 }
 
 impl ComponentInput {
-    pub(crate) fn check(&self, declared: &DeclaredFields<'_>) -> Result<(), InvalidValue> {
+    pub fn check(&self, declared: &DeclaredFields<'_>) -> Result<(), InvalidValue> {
         let ComponentInput { from, stream, grouping, fields } = self;
         let Some(streams) = declared.get(from.as_str()) else {
             let message = format!("there is no component `{from}`");

@@ -90,7 +90,7 @@ fn misspelt(key: &str) -> Option<UnsimulatedInput> {
 }
 
 /// Judges a property of `KafkaSpoutConfig.Builder` or `KafkaBolt`.
-pub(crate) fn kafka_property(name: &str, value: &Json) -> Option<UnsimulatedInput> {
+pub fn kafka_property(name: &str, value: &Json) -> Option<UnsimulatedInput> {
     let difference = match name {
         "processingGuarantee" if value != "AT_LEAST_ONCE" => "Storm can lose records",
         "firstPollOffsetStrategy" if value != "UNCOMMITTED_EARLIEST" && value != "EARLIEST" => {

@@ -5,6 +5,7 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::units::{Between, Share};
 
+use crate::host::JobLoader;
 use crate::problem::Diagnostic;
 use crate::scenario::{Alternative, DrawSpec, Scenario};
 
@@ -105,7 +106,7 @@ impl Scenario {
     }
 
     /// Validates every combination of alternatives. The generator of jobs validates its own.
-    pub(super) fn check_draws(&self) -> Result<(), Diagnostic> {
+    pub(super) fn check_draws(&self, host: Option<&dyn JobLoader>) -> Result<(), Diagnostic> {
         if self.generate.is_some() || self.draws.is_empty() {
             return Ok(());
         }
@@ -130,7 +131,8 @@ impl Scenario {
                 chosen.push(one_of[number % one_of.len()]);
                 number /= one_of.len();
             }
-            self.combine(&chosen).map_err(|problem| {
+            let validate = |drawn| host.map_or(Ok(()), |host| host.validate(&drawn));
+            self.combine(&chosen).and_then(validate).map_err(|problem| {
                 let labels: Vec<&str> =
                     chosen.iter().map(|alternative| alternative.label.as_str()).collect();
                 let message = format!("drawing {}: {}", labels.join(", "), problem.message);

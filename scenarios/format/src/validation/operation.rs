@@ -1,6 +1,7 @@
 //! Checks operations, and that their order is the same in every seed.
 
 use super::trigger;
+use crate::host::Hosting;
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Operation, OperationSpec, RecoveryMechanism, Role, Scenario, Target};
 use stormglass_sim::settings::Ranges;
@@ -81,9 +82,9 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
             } else if changes_job && scenario.topology.script.is_some() {
                 let help = "compare two scripts with `stormglass upgrade old.sql new.sql`";
                 invalid("", "only the parallelism of a script can change", help)
-            } else if changes_job && scenario.topology.jar.is_some() {
+            } else if changes_job && scenario.hosting() == Hosting::Job {
                 invalid("", "only a jar starts from the savepoint of a jar", "write `upgrade.jar`")
-            } else if jar.is_some() && !scenario.has_jar() {
+            } else if jar.is_some() && scenario.hosting() != Hosting::Job {
                 invalid("jar", "a jar starts only from the savepoint of a jar", "remove it")
             } else if query.is_some() && !has_sql {
                 invalid("query", "the query has no tables", "declare them in `upgrade.sql`")

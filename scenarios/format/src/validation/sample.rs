@@ -5,7 +5,6 @@ use std::path::{Component, Path};
 use stormglass_sim::settings::TreeNode;
 use stormglass_sql_plan::{TableConnector, TableDescription};
 
-use crate::jar::implied::rate_for;
 use crate::problem::Diagnostic;
 use crate::scenario::{InputSettings, InputSource, Scenario, first_topic};
 
@@ -87,4 +86,12 @@ fn own_path<'a>(
         || written.has_key(&format!("topics.{}.rows", table.name))
         || written.has_key("input.rows") && std::ptr::eq(topic, &scenario.input);
     (is_below && !path.is_empty() && !is_given).then_some(path)
+}
+
+/// Returns the default rate of a topic with this number of records, for a job without a script.
+pub fn rate_for(records: u64) -> String {
+    const INPUT_SECONDS: u64 = 6;
+    /// Number of records above which the input takes longer.
+    const MAX_RECORDS_IN_TIME: u64 = 6_000;
+    format!("{}/min", records.clamp(1, MAX_RECORDS_IN_TIME) * 60 / INPUT_SECONDS)
 }

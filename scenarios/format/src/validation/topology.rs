@@ -14,10 +14,12 @@ use stormglass_sql_plan::{PlannedJob, Script, SqlPlan};
 use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, service, table, trigger};
+use crate::host::Hosting;
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{
     Guarantee, Operation, RecoveryMechanism, Scenario, ScenarioScript, TriggerSpec,
 };
+use crate::storm_topology::components::AddProgram;
 
 /// The planned SQL of scenarios, for [`Scenario::topology_to_inspect`].
 #[derive(Default)]
@@ -60,7 +62,8 @@ impl Scenario {
         plans: &PlanCache,
     ) -> Result<Arc<Topology>, Diagnostic> {
         self.last_topology(registry, None, &|job, _| {
-            if job.is_hosted_script() || job.origin.script().is_none() && job.topology.sql.is_none()
+            if job.hosting() == Hosting::Script
+                || job.origin.script().is_none() && job.topology.sql.is_none()
             {
                 return job.builder(registry, None);
             }
@@ -141,7 +144,7 @@ impl Scenario {
             choice.settings = settings.clone();
         }
         if let Some((jar, file)) = choice.jar.as_mut().zip(upgrade.new_jar()) {
-            jar.file = file.to_string();
+            jar.0.set("file", file);
         }
         choice.sql = sql.clone().or(choice.sql.take());
         choice.query = query.clone().or(choice.query.take());
@@ -149,7 +152,7 @@ impl Scenario {
         let builder = plan(&new, None)?;
         let exists = |name: &String| builder.component_names().any(|known| known == name);
         let choice = &mut new.topology;
-        choice.parallelism.retain(|name, _| exists(name) || self.topology.means_all_chains(name));
+        choice.parallelism.retain(|name, _| exists(name) || self.means_all_chains(name));
         choice.executors.retain(|name, _| exists(name) && !parallelism.contains_key(name));
         choice.cpu.retain(|name, _| exists(name));
         choice.snapshot_cpu.retain(|name, _| exists(name));
@@ -165,9 +168,22 @@ impl Scenario {
         registry: &Registry,
         loaded: Option<&Script>,
     ) -> Result<TopologyBuilder, Diagnostic> {
-        if let Some(jar) = &self.topology.jar {
-            return self.jar_topology(jar, registry, loaded);
+        match self.loader(registry)? {
+            Some(host) => host.build(self, registry, loaded),
+            None => self.builder_with(registry, loaded, &|_, _| unreachable!("it has no host")),
         }
+    }
+
+    /// Builds the components of a job on the built-in engine. A host adds those that are programs.
+    ///
+    /// # Errors
+    /// As [`Scenario::topology`].
+    pub fn builder_with(
+        &self,
+        registry: &Registry,
+        loaded: Option<&Script>,
+        add_program: &AddProgram<'_>,
+    ) -> Result<TopologyBuilder, Diagnostic> {
         match (self.origin.script(), &self.topology.sql) {
             (Some(script), _) => {
                 self.script_topology(script, loaded, &|planned| Ok(with_reference(planned)))
@@ -184,7 +200,7 @@ impl Scenario {
                     true => self.registered_topology(registry)?,
                     false => TopologyBuilder::new(&self.topology.name),
                 };
-                self.add_components(&mut builder)
+                self.add_components(&mut builder, add_program)
                     .map_err(|wrong| self.origin.locate_invalid(wrong))?;
                 Ok(builder)
             }
@@ -263,7 +279,7 @@ impl Scenario {
         };
         for (component, &tasks) in &choice.parallelism {
             let exists =
-                choice.means_all_chains(component) || builder.set_parallelism(component, tasks);
+                self.means_all_chains(component) || builder.set_parallelism(component, tasks);
             require_component(exists, "parallelism", component)?;
         }
         for (component, &cpu) in &choice.cpu {
@@ -339,7 +355,7 @@ impl Scenario {
     }
 
     /// Builds the topology of `topology.script`, whose spouts read the topics of their tables.
-    pub(crate) fn script_topology(
+    pub fn script_topology(
         &self,
         parsed: &ScenarioScript,
         loaded: Option<&Script>,
@@ -452,7 +468,7 @@ fn check_spouts(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidV
     let spouts = || topology.components().iter().filter(|component| component.inputs.is_empty());
     let mut first_partition = scenario.input.partitions;
     // The topics of a jar include those that only the other job of an upgrade reads.
-    for (name, topic) in scenario.topics.iter().filter(|_| scenario.topology.jar.is_none()) {
+    for (name, topic) in scenario.topics.iter().filter(|_| !scenario.hosting().is_complete()) {
         if !spouts().any(|spout| spout.partitions.start == first_partition) {
             let (message, help) = match scenario.topology.sql.is_some() {
                 true => (

@@ -8,6 +8,7 @@ use stormglass_flink_rules::{HazardKind, auto_commit_interval};
 use stormglass_sim::time::Span;
 use stormglass_sql_plan::TableConnector;
 
+use crate::host::Hosting;
 use crate::scenario::{MAX_SCRIPT_INTERVAL, Medium, Operation, Role, Scenario, ScenarioScript};
 
 impl Scenario {
@@ -57,7 +58,7 @@ impl Scenario {
                 tables.retain(|table| self.auto_commit(&table.name).is_none());
                 inputs.extend(unsimulated::of_restart_without_state(tables));
             }
-            if self.is_hosted_script() {
+            if self.hosting() == Hosting::Script {
                 let functions = unsimulated::functions_without_code(parsed.script());
                 inputs.retain(|it| !it.is_for_operators() && !functions.contains(&it.name));
                 inputs.extend(parsed.options.is_at_least_once().then(|| {
@@ -90,12 +91,13 @@ impl Scenario {
         // The loss depends on the buffer of each sink.
         let mut sinks = script.outputs().into_iter().filter_map(|output| output.target);
         let is_known = is_kafka && sinks.all(|sink| sink.connector != TableConnector::Unknown);
-        auto_commit_interval(table).filter(|_| is_known && !self.is_hosted_script() && !is_stopped)
+        auto_commit_interval(table)
+            .filter(|_| is_known && self.hosting() != Hosting::Script && !is_stopped)
     }
 
     /// Returns the reason why the meaning of a script that runs on Flink is unknown, as a clause.
     pub fn lack_of_meaning(&self) -> Option<String> {
-        let parsed = self.origin.script().filter(|_| self.is_hosted_script())?;
+        let parsed = self.origin.script().filter(|_| self.hosting() == Hosting::Script)?;
         if let Some(problem) = &parsed.unplanned {
             let line = problem.location.as_ref().map(|at| match problem.source == parsed.file {
                 true => format!("line {}", at.line),
@@ -145,16 +147,22 @@ impl Scenario {
 
     /// Returns the names of the functions whose values are made up.
     pub fn functions_without_code(&self) -> BTreeSet<String> {
-        let script =
-            self.origin.script().filter(|_| !self.is_hosted_script()).map(ScenarioScript::script);
+        let script = self
+            .origin
+            .script()
+            .filter(|_| self.hosting() != Hosting::Script)
+            .map(ScenarioScript::script);
         script.map(unsimulated::functions_without_code).unwrap_or_default()
     }
 
     /// Returns the words that limit a verdict: the inputs that are allowed, or that only generated
     /// rows do without.
     pub fn input_caveat(&self) -> Option<String> {
-        let script =
-            self.origin.script().filter(|_| !self.is_hosted_script()).map(ScenarioScript::script);
+        let script = self
+            .origin
+            .script()
+            .filter(|_| self.hosting() != Hosting::Script)
+            .map(ScenarioScript::script);
         let functions = unsimulated::function_caveat(script.as_slice());
         let files = self.origin.script().and_then(ScenarioScript::left_out_caveat);
         let jobs = script.iter().flat_map(|script| script.job.inserts.windows(2));

@@ -5,7 +5,7 @@
 //! * [`naive`] evaluates the syntax tree of a query over a [`table_input`]. Its result is a
 //!   [`meaning`], in which a `cell` or a `line` is open where the query does not determine it.
 //! * [`run_oracle`] compares the sinks of a run with their meanings.
-//! * [`schedule`] runs a job without a cluster, and [`hosted`] does so on the user's Flink.
+//! * [`schedule`] runs a job without a cluster.
 //! * [`flink_defects`] runs parts of a job, to find the defects of Flink that an input sets off.
 //! * [`sink_files`] puts the rows of each checkpoint into the files of a `filesystem` table.
 //! * [`select`](fn@select) runs a query over static tables.
@@ -17,7 +17,6 @@ pub use crate::written::written_records;
 
 mod cell;
 pub mod flink_defects;
-pub mod hosted;
 mod line;
 pub mod meaning;
 pub mod naive;

@@ -13,7 +13,6 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::{Topology, WholeInput};
 use stormglass_api::value::Value;
-use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_rules::{HazardKind, PlanHazard, sink_hazards};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_operators::pattern::MatchSelector;
@@ -51,9 +50,9 @@ pub struct JobOracle {
 
 #[derive(Clone, Debug)]
 pub struct HostedPlan {
-    pub loaded: Arc<LoadedJob>,
+    pub engine: Arc<dyn on_flink::HostedEngine>,
     /// The same job with our operators.
-    pub(crate) own: Topology,
+    pub own: Topology,
 }
 
 #[derive(Clone, Debug)]

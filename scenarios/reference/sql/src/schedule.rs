@@ -128,7 +128,7 @@ pub fn visible_table<'a>(
 }
 
 /// Whether a crash hides the rows that an insert has written since the last checkpoint.
-pub(crate) fn has_transactions(job: &Job, insert: &Insert) -> bool {
+pub fn has_transactions(job: &Job, insert: &Insert) -> bool {
     insert.target.is_none_or(|at| job.tables[at].description.is_transactional())
 }
 

@@ -218,7 +218,7 @@ impl<'a> SqlCheck<'a> {
             && self.without_expiry.get().is_some_and(|results| results.is_empty())
             && deviations.iter().any(|it| it.hazard() == Some(HazardKind::Ttl))
         {
-            hosted.without_expiry().map_err(abstained)?;
+            hosted.engine.can_suspend_expiry().map_err(abstained)?;
         }
         let replayed = replayed.map(SinkResults::counts);
         let seen = replayed.as_ref().unwrap_or(&run.table.rows);
@@ -336,7 +336,7 @@ impl<'a> SqlCheck<'a> {
     fn of_flink(&self, sink: &Component, reference: &str, wrong: &Deviation) -> Option<Finding> {
         Some(Finding::FlinkDiffers {
             component: sink.id,
-            version: Name(self.oracle.hosted.as_ref()?.loaded.flink.version.clone()),
+            version: Name(self.oracle.hosted.as_ref()?.engine.version().into()),
             reference: Name(reference.into()),
             rows: wrong.count,
             example: WrongRows::new(&wrong.rows),

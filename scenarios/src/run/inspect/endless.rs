@@ -7,7 +7,6 @@ use stormglass_api::ids::Partition;
 use stormglass_api::test_driver::TopologySnapshot;
 use stormglass_api::time::END;
 use stormglass_api::topology::{Component, Topology};
-use stormglass_flink_host::diagnosis::ReleasedRows;
 use stormglass_format::scenario::Scenario;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference_sql::run_oracle::JobOracle;
@@ -26,17 +25,24 @@ use crate::run::setup::{Setup, table_input};
 /// Number of records per table that stand for an input which is too long for a full audit.
 const SAMPLED_RECORDS: usize = 1_000;
 
+/// The number of `rows` of a sink that only the end of the input releases, among `all`.
+pub struct ReleasedRows {
+    pub sink: String,
+    pub rows: u64,
+    pub all: u64,
+}
+
 /// A Kafka source of Flink with more tasks than partitions. A task without a partition sends no
 /// watermark, unless it has an idle timeout. In a run such tasks do not count.
-pub(crate) struct SpareTasks<'a> {
-    pub(crate) source: &'a str,
-    pub(crate) tasks: u16,
+pub struct SpareTasks<'a> {
+    pub source: &'a str,
+    pub tasks: u16,
     /// Whether the user has set both numbers. A sample shows only the partitions that it has.
-    pub(crate) is_stated: bool,
+    pub is_stated: bool,
 }
 
 impl SpareTasks<'_> {
-    pub(crate) fn judge(&self, scenario: &Scenario, rows: ReleasedRows, outcome: &mut RunOutcome) {
+    pub fn judge(&self, scenario: &Scenario, rows: ReleasedRows, outcome: &mut RunOutcome) {
         let SpareTasks { source, tasks, is_stated } = self;
         if *is_stated {
             let cause = format!(
@@ -51,7 +57,7 @@ impl SpareTasks<'_> {
     }
 }
 
-pub(crate) fn add_stuck_rows(
+pub fn add_stuck_rows(
     scenario: &Scenario,
     ReleasedRows { sink, rows, all }: ReleasedRows,
     cause: String,
@@ -67,7 +73,7 @@ pub(crate) fn add_stuck_rows(
 }
 
 /// Whether the user has set the number of partitions that a spout reads.
-pub(crate) fn states_partitions(scenario: &Scenario, spout: &Component) -> bool {
+pub fn states_partitions(scenario: &Scenario, spout: &Component) -> bool {
     let written = scenario.origin.as_written();
     let place = scenario.place_of(Partition(spout.partitions.start));
     // The first topic of a job becomes `input`.
@@ -79,7 +85,7 @@ pub(crate) fn states_partitions(scenario: &Scenario, spout: &Component) -> bool 
             && first.is_some_and(|it| it.value.get("partitions").is_some())
 }
 
-/// Judges a script or a topology that has read all records. `hosted` judges a jar.
+/// Judges a script or a topology that has read all records. A host checks its own jobs.
 pub(super) fn judge(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome) {
     let Setup { scenario, topology, log, .. } = setup;
     if log.is_unbounded {

@@ -11,8 +11,7 @@ const REPETITIONS: usize = 5;
 
 /// Whether the job can have Rust code of a user. Child processes and hosts have their own checks.
 pub(crate) fn is_checked(setup: &Setup) -> bool {
-    let is_rust =
-        !(setup.topology.is_sql() || setup.scenario.has_programs() || setup.scenario.has_jar());
+    let is_rust = !setup.topology.is_sql() && setup.host.is_none();
     is_rust && setup.bugs.is_empty() && !setup.record.trusts_children
 }
 

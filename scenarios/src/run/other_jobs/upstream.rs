@@ -176,7 +176,7 @@ pub(crate) fn build_input(
     readers: &[&Scenario],
 ) -> Result<Input, Diagnostic> {
     if intermediate::reads_other_jobs(scenario) {
-        let all = scenario.of_job(0)?.with_programs(registry.programs(), seed)?;
+        let all = scenario.of_job(0)?.prepared(registry, seed)?;
         let topology = all.initial_topology(registry, None)?;
         let input = build_input(&all, &topology, registry, seed, loader, readers)?;
         return Ok(Input { log: intermediate::part_of(scenario, &all, &input.log), ..input });

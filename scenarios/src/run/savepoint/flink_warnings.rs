@@ -3,9 +3,8 @@
 use stormglass_api::topology::{Component, SourceKind};
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::part_files::PartFileSettings;
-use stormglass_flink_host::chain::job_of;
-use stormglass_flink_host::graph::{Chain, ChainedOperator};
 use stormglass_format::budget::Name;
+use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{Operation, Role};
 use stormglass_sql_plan::TableConnector;
 use stormglass_sql_plan::create_table::file_policy::FilePolicy;
@@ -26,7 +25,8 @@ pub(crate) fn of_savepoint(setup: &Setup, start: &JobStart<'_>) -> Vec<Warning> 
         }
     }
     // The claim mode is usually an option of the command that submits a job.
-    let is_flink_job = setup.scenario.origin.script().is_some() || setup.scenario.has_jar();
+    let is_flink_job =
+        setup.scenario.origin.script().is_some() || setup.scenario.hosting() == Hosting::Job;
     if is_flink_job && start.saved.is_savepoint_subsumed {
         warnings.push(Warning::SavepointClaimed);
     }
@@ -58,7 +58,7 @@ pub(crate) fn of_empty_state(
 pub(crate) fn of_stop(setup: &Setup) -> Vec<Warning> {
     let operations = || setup.plan.operations.iter().map(|planned| &planned.operation);
     if operations().any(Operation::drains) {
-        let retrying = hosted_operators(setup, |operator| operator.retries_calls);
+        let retrying = setup.hosted_operators().unwrap_or_default().retrying.into_iter().map(Name);
         retrying.map(|operator| Warning::RetriesEnded { operator }).collect()
     } else if setup.next_hand_over().is_none() {
         let sinks = sinks_with_hidden_rows(setup).into_iter();
@@ -86,9 +86,9 @@ fn other_start_positions(setup: &Setup) -> Vec<Warning> {
             sources.push((table.name.clone(), format!("'{mode}'")));
         }
     }
-    let hosted = chains(setup).filter_map(|chain| chain.source.as_ref());
-    for source in hosted.filter(|source| source.has_moving_start && !has_offsets) {
-        sources.push((source.name.clone(), "its latest or committed offsets".into()));
+    let hosted = setup.hosted_operators().filter(|_| !has_offsets);
+    for source in hosted.unwrap_or_default().with_moving_start {
+        sources.push((source, "its latest or committed offsets".into()));
     }
     let warn = |(source, position)| Warning::StartsElsewhere {
         source: Name(source),
@@ -103,7 +103,8 @@ fn sinks_with_hidden_rows(setup: &Setup) -> Vec<Name> {
     let sinks = committing_sinks(setup).filter(|sink| {
         keeps_files_open(setup, sink) || has_policy(setup, sink, |policy| policy.compacts)
     });
-    sinks.map(name).chain(hosted_operators(setup, |operator| operator.compacts_files)).collect()
+    let compacting = setup.hosted_operators().unwrap_or_default().compacting;
+    sinks.map(name).chain(compacting.into_iter().map(Name)).collect()
 }
 
 fn keeps_files_open(setup: &Setup, sink: &Component) -> bool {
@@ -122,18 +123,6 @@ fn has_policy(setup: &Setup, sink: &Component, test: fn(&FilePolicy<'_>) -> bool
 
 fn committing_sinks(setup: &Setup) -> impl Iterator<Item = &Component> {
     setup.topology.sinks().filter(|sink| is_transactional(sink))
-}
-
-fn chains(setup: &Setup) -> impl Iterator<Item = &Chain> {
-    job_of(&setup.topology).into_iter().flat_map(|job| &job.graph.chains)
-}
-
-fn hosted_operators(
-    setup: &Setup,
-    test: fn(&ChainedOperator) -> bool,
-) -> impl Iterator<Item = Name> {
-    let all = chains(setup).flat_map(|chain| &chain.operators);
-    all.filter(move |operator| test(operator)).map(|operator| Name(operator.label.clone()))
 }
 
 fn name(sink: &Component) -> Name {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use stormglass_api::topology::{Component, Grouping, Topology};
-use stormglass_flink_host::chain::job_of;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{
     ActionKind, Guarantee, HandOver, Operation, Role, StartFrom, StopMode,
@@ -17,8 +16,7 @@ use stormglass_verdict::finding::{Finding, FindingTopology, Subject, UserText, V
 
 use super::old_run::{OldRun, SavedProgress, SpoutOffsets};
 use super::start_effects::{self, JobStart};
-use super::state_match::{self, hosted_state};
-use super::{Savepoint, flink_warnings, store_export};
+use super::{Savepoint, flink_warnings, state_match, store_export};
 use crate::checkers::succession::Succession;
 use crate::outcome::recording::FaultInterval;
 use crate::outcome::{Cause, RunOutcome, UpgradeEffect, UpgradeFacts, UpgradedState, Why};
@@ -44,7 +42,7 @@ pub(crate) fn judge(
             saved.savepoint.as_ref().is_some_and(|it| Some(it.checkpoint().0) == facts.savepoint);
         if let Some(origin) = origin.as_mut().filter(|it| !it.has_only_offsets).map(Arc::make_mut) {
             origin.is_for_changed_job |= is_changed;
-            facts.states = match_states(origin, &next.topology, how.ignores_unclaimed)?;
+            facts.states = match_states(old, origin, &next.topology, how.ignores_unclaimed)?;
             origin.is_for_changed_job |=
                 how.changes_job && facts.states.iter().any(|it| it.effect != UpgradeEffect::Kept);
             let has_channels = origin.check_channels(&next.topology);
@@ -187,20 +185,17 @@ fn starting_point(
 }
 
 fn match_states(
+    old: &SimulatedCluster,
     saved: &Savepoint,
     new: &Topology,
     ignores_unclaimed: bool,
 ) -> Result<Vec<UpgradedState>, Why> {
-    let Some(job) = job_of(new) else {
-        return Ok(state_match::compare(&saved.topology, new, ignores_unclaimed));
-    };
-    if !saved.is_for_changed_job {
-        return Ok(Vec::new());
+    if let Some(host) = &old.world.watcher().host
+        && let Some(states) = host.match_states(saved, new, ignores_unclaimed)?
+    {
+        return Ok(states);
     }
-    let all = saved.session.match_states(job).map_err(|failure| Why::RowsNotComparable {
-        why: UserText(format!("the states could not be matched: {}", failure.message)),
-    })?;
-    Ok(all.into_iter().map(|found| hosted_state(found, ignores_unclaimed)).collect())
+    Ok(state_match::compare(&saved.topology, new, ignores_unclaimed))
 }
 
 fn refusal(facts: &UpgradeFacts) -> Option<Violation> {

@@ -4,8 +4,6 @@ use stormglass_api::state::cell::Cell;
 use stormglass_api::state_table::schema::{Mapping, StateSchema};
 use stormglass_api::time::WATERMARKS;
 use stormglass_api::topology::{Component, ComponentKind, Grouping, Topology};
-use stormglass_flink_host::chain::job_of;
-use stormglass_flink_host::protocol::{StateFate, StateMatch};
 
 use crate::outcome::{UpgradeEffect, UpgradedState};
 
@@ -19,21 +17,9 @@ pub(crate) fn counterpart<'a>(topology: &'a Topology, other: &Component) -> Opti
         std::mem::discriminant(&component.kind) == std::mem::discriminant(&other.kind)
             && component.partitions == other.partitions
     };
-    let renamed = || job_of(topology).and_then(|_| topology.spouts().find(fits));
+    let is_hosted = || topology.components().iter().any(Component::is_hosted);
+    let renamed = || topology.spouts().find(fits).filter(|_| is_hosted());
     topology.find(&other.name).filter(fits).or_else(renamed)
-}
-
-/// Returns the effect of an upgrade on a state of a jar.
-pub(crate) fn hosted_state(found: StateMatch, ignores_unclaimed: bool) -> UpgradedState {
-    let effect = match found.fate {
-        StateFate::Kept => UpgradeEffect::Kept,
-        StateFate::Unknown => UpgradeEffect::Unknown,
-        StateFate::New => UpgradeEffect::New,
-        StateFate::Incompatible => UpgradeEffect::RefusedAtTaskStart,
-        StateFate::Unclaimed if !ignores_unclaimed => UpgradeEffect::RefusedAtSubmission,
-        StateFate::Unclaimed | StateFate::Unused => UpgradeEffect::Lost,
-    };
-    UpgradedState { component: found.operator, state: found.state, effect, reason: found.reason }
 }
 
 /// Returns the effect of an upgrade on each state of the old and of the new topology.

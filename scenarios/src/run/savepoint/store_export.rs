@@ -33,7 +33,7 @@ pub(crate) fn kept(
     let auditor = cluster.world.watcher().checkers.audit.auditor.clone();
     let mut savepoint = Savepoint::new(completed, topology, log, snapshot, auditor, read)?;
     if let Some(host) = &cluster.world.watcher().host {
-        savepoint.session = host.session.with_savepoint(completed.checkpoint.0.into());
+        savepoint.host_state = host.save(checkpoint);
     }
     Ok(Arc::new(savepoint))
 }

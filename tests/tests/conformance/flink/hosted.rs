@@ -13,7 +13,7 @@ use stormglass_flink_host::graph::{JobSpec, ScriptSpec};
 use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind, HostedRow, ScriptRefusal};
-use stormglass_reference_sql::hosted::HostedDriver;
+use stormglass_flink_jobs::script::HostedDriver;
 use stormglass_reference_sql::schedule::{InputStep, StepRecord};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::differential::case::{difference, list};

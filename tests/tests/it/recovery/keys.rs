@@ -6,6 +6,7 @@ use std::fs::read_to_string;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
+use stormglass::prelude::Hosts;
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_format::schema::scenario_schema;
 use stormglass_scenarios::catalog;
@@ -127,7 +128,7 @@ fn try_key(key: &str, values: Values, mechanism: &str, trials: &str) -> Effect {
 #[ignore = "slow: about 1,500 short runs"]
 fn each_key_acts_or_its_user_is_told() {
     let mut keys = Vec::new();
-    collect_keys("", &scenario_schema(&Registry::default()), &mut keys);
+    collect_keys("", &scenario_schema(&Registry::default().with_hosts()), &mut keys);
     assert!(keys.len() > 90, "the schema shows the units of only {} keys", keys.len());
     if let Ok(starts) = std::env::var("KEYS") {
         keys.retain(|(key, _)| starts.split(',').any(|start| key.starts_with(start)));

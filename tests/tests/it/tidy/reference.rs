@@ -10,6 +10,7 @@ mod sql;
 mod stand_ins;
 
 use stormglass::cli::{self, ExitStatus};
+use stormglass::prelude::Hosts;
 use stormglass_flink_rules::unsimulated::rules::{SETTINGS, TABLE_OPTIONS};
 use stormglass_flink_rules::{DefectKind, HazardKind};
 use stormglass_format::allowance::FateRule;
@@ -66,7 +67,7 @@ fn updated(page: &str) -> Result<String, String> {
 
 /// Generates one part. Those with examples in SQL keep the examples of their `old` text.
 fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
-    let schema = || scenario_schema(&Registry::default());
+    let schema = || scenario_schema(&Registry::default().with_hosts());
     Ok(match name {
         "commands" => commands::page(&cli::definition("stormglass")),
         "exit-codes" => exit_codes(),

@@ -1,6 +1,8 @@
 //! The script of a check, with the engine that runs it.
 
+use crate::files::hosts::Hosts;
 use stormglass_flink::hazard_search::FlinkScript;
+use stormglass_flink_jobs::load_script;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_topologies::Registry;
@@ -20,7 +22,7 @@ impl<'a> CheckedJob<'a> {
         let parsed = scenario.origin.script().expect("`with_script` has checked it");
         let text = scenario.origin.hosted_script().unwrap_or(parsed.text());
         let lack_of_meaning = scenario.lack_of_meaning();
-        let flink = scenario.load_script(registry)?.map(|job| FlinkScript {
+        let flink = load_script(scenario, registry.flink_host())?.map(|job| FlinkScript {
             job,
             text,
             script: parsed.script(),

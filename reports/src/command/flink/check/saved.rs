@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stormglass_flink::hazard_search::{CheckBasis, CheckCase, CheckFinding};
 use stormglass_flink_rules::{HazardKind, effective_text};
+use stormglass_format::host::Hosting;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_runner::case_header::CaseHeader;
@@ -42,7 +43,8 @@ pub(crate) fn case_json(
     };
     let mut file = reported.case.clone();
     if let Some((parsed, text)) = scenario.origin.script().zip(file["script"].as_str()) {
-        file["script"] = effective_text(text, parsed.script(), scenario.is_hosted_script()).into();
+        file["script"] =
+            effective_text(text, parsed.script(), scenario.hosting() == Hosting::Script).into();
     }
     file["finding"] = json!({ "check": saved });
     header_of(reported).to_json(&to_json(&file))
@@ -54,7 +56,7 @@ fn header_of(hazard: &ReportedHazard) -> CaseHeader {
 
 impl SavedHazard {
     pub(crate) fn rerun(&self, detail: Detail, registry: &Registry) -> Result<Rerun, Diagnostic> {
-        let scenario = self.job.load()?.with_programs(registry.programs(), 0)?;
+        let scenario = self.job.load()?.prepared(registry, 0)?;
         let job = CheckedJob::load(&scenario, registry)?;
         let kind = HazardKind::ALL.iter().copied().find(|kind| kind.name() == self.hazard);
         let flink = job.flink.as_ref().filter(|_| self.case.basis != CheckBasis::Stormglass);

@@ -13,6 +13,7 @@ use super::report::Topic::{Limit, Restore};
 use crate::command::flink::upgrade::report::{UpgradeReport, stateless_warning};
 use crate::command::flink::upgrade::saved::UpgradeCase;
 use crate::command::flink::upgrade::versions::ProjectVersion;
+use crate::files::hosts::Hosts;
 use crate::text::words::plural;
 
 /// Returns the only line of the new version that has the text of an old line.

@@ -14,6 +14,7 @@ use super::UpgradeArgs;
 use crate::cli::script::ScriptArgs;
 use crate::command::result::CommandResult;
 use crate::command::run::save_case;
+use crate::files::hosts::Hosts;
 use crate::report::Page;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;

@@ -7,7 +7,9 @@ use stormglass_flink::upgrade::edits::job_pairs;
 use stormglass_flink::upgrade::{
     HostedUpgrade, UpgradeAllowance, UpgradeInput, UpgradeObstacle, UpgradeOptions, upgrade,
 };
+use stormglass_flink_jobs::load_script;
 use stormglass_flink_rules::options::DEFAULTS;
+use stormglass_format::host::Hosting;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_reference_sql::schedule::StepRecord;
@@ -19,6 +21,7 @@ use super::page::page;
 use super::report::{SAMPLE_ROWS, UpgradeReport, stateless_warning};
 use crate::command::flink::saved_job::{Detail, Rerun, SavedJob, header};
 use crate::command::to_json;
+use crate::files::hosts::Hosts;
 use crate::page::Terminal;
 use crate::summary::script_notes::{NoteKind, distinct};
 use crate::text::script::sink_title;
@@ -72,11 +75,13 @@ impl UpgradeCase {
     /// Returns both jobs as Flink has planned them, if they run there.
     pub(crate) fn hosted(&self, registry: &Registry) -> Result<Option<HostedUpgrade>, Diagnostic> {
         let [old, new] = &self.jobs;
-        Ok(old.load_script(registry)?.zip(new.load_script(registry)?).map(|jobs| HostedUpgrade {
-            jobs: jobs.into(),
-            is_planned: self.loaded().iter().all(|parsed| parsed.unplanned.is_none()),
-            has_meaning: new.lack_of_meaning().is_none(),
-        }))
+        Ok(load_script(old, registry.flink_host())?
+            .zip(load_script(new, registry.flink_host())?)
+            .map(|jobs| HostedUpgrade {
+                jobs: jobs.into(),
+                is_planned: self.loaded().iter().all(|parsed| parsed.unplanned.is_none()),
+                has_meaning: new.lack_of_meaning().is_none(),
+            }))
     }
 
     /// Returns the values of `numbers` for the jobs that continue an old one, each with its own
@@ -90,7 +95,10 @@ impl UpgradeCase {
             })
         };
         let pairs = job_pairs(scripts);
-        if scripts.iter().all(has_one_job) || pairs.is_empty() || self.jobs[1].is_hosted_script() {
+        if scripts.iter().all(has_one_job)
+            || pairs.is_empty()
+            || self.jobs[1].hosting() == Hosting::Script
+        {
             return vec![None];
         }
         pairs.into_iter().filter(is_stream).map(Some).collect()
@@ -204,7 +212,7 @@ impl SavedUpgrade {
     pub(crate) fn rerun(&self, detail: Detail, registry: &Registry) -> Result<Rerun, Diagnostic> {
         let mut case = self.load()?;
         for job in &mut case.jobs {
-            *job = job.clone().with_programs(registry.programs(), 0)?;
+            *job = job.clone().prepared(registry, 0)?;
         }
         let report = case.run(registry)?;
         let page = match detail {

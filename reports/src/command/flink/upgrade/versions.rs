@@ -15,6 +15,7 @@ use stormglass_topologies::Registry;
 use crate::cli::script::ScriptArgs;
 use crate::command::flink::check::user_data::records_of;
 use crate::files::Files;
+use crate::files::hosts::Hosts;
 use crate::files::project::Project;
 
 pub(crate) const DEFAULT_RECORDS: u32 = 200;
@@ -73,7 +74,7 @@ impl ProjectVersion {
             (scenario, files) = project.load(&complete, registry)?;
         }
         let registry = registry.clone().with_programs(Programs::allowed());
-        let scenario = scenario.with_programs(registry.programs(), 0)?;
+        let scenario = scenario.prepared(&registry, 0)?;
         Ok(ProjectVersion { project, scenario, files, registry })
     }
 

@@ -4,6 +4,7 @@ use stormglass_flink_rules::{CopiedKey, copied_keys};
 use stormglass_sql_plan::TableDescription;
 use stormglass_sql_plan::physical::facts::PlannedSink;
 
+use crate::host::Hosting;
 use crate::problem::Diagnostic;
 use crate::scenario::{InputSettings, InputSource, Override, Scenario};
 
@@ -31,7 +32,8 @@ impl Scenario {
     /// If the keys of the scenario contradict the settings of a job.
     pub fn split_jobs(&self) -> Result<Vec<Scenario>, Diagnostic> {
         let is_implied = self.topology.script.as_deref() == Some(self.origin.source());
-        let is_open = is_implied && !self.is_hosted_script() && self.topology.job.is_none();
+        let is_open =
+            is_implied && self.hosting() != Hosting::Script && self.topology.job.is_none();
         let parsed = self.origin.script().filter(|_| is_open);
         match parsed.map(|parsed| parsed.job_groups()).filter(|groups| groups.len() > 1) {
             Some(groups) => groups.into_iter().map(|job| self.of_job(job)).collect(),

@@ -5,36 +5,31 @@
 //! they cover no defect.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::fmt::Debug;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::time::END;
 use stormglass_api::topology::ReadPartition;
+use stormglass_api::value::Value;
 use stormglass_audit::auditor::LateInput;
 use stormglass_audit::specification::{AppliedRule, Rule};
-use stormglass_flink_host::job::LoadedJob;
-use stormglass_flink_rules::options::table::STATE_TTL;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_formats::table::Table;
-use stormglass_sql_plan::parse_duration;
-use stormglass_sql_plan::physical::facts::{PlannedJob, StateContent};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::physical::facts::{PlannedJob, PlannedSink, StateContent};
 use stormglass_sql_plan::relation::clock_windows::ClockWindows;
 use stormglass_sql_plan::relation::determinism::unstable_columns;
-use stormglass_sql_syntax::{Definition, Statement, parse, with_option_values};
 
 use super::comparison::upstream_names;
 use super::control_run::{CLOCK, MAX_STEPS, TIMER_HORIZON, in_order_of_arrival};
 use super::disturbances::{LateInputs, WaitingKeys};
 use super::source_keys::decode;
 use super::{HostedPlan, JobOracle, SinkOracle};
-use crate::hosted::topology::{column_types, with_sorted_maps};
+use crate::meaning::sorted_maps;
 use crate::schedule::{
     BoltRule, InputStep, Schedule, ScheduleDriver, ScheduleResult, StepEnd, StepRecord,
 };
-
-/// A time to live that no run reaches.
-const LASTING: &str = "3650 d";
-const EMIT_STRATEGY: &str = "scan.watermark.emit.strategy";
 
 /// The rules that can have acted before a sink.
 #[derive(Debug, Default)]
@@ -46,70 +41,30 @@ pub struct PossibleRules {
     pub last_timers: Vec<WaitingKeys>,
 }
 
-impl HostedPlan {
-    /// Returns the job with times to live that no run reaches, if it has the same chains.
-    pub fn without_expiry(&self) -> Result<Option<Arc<LoadedJob>>, String> {
-        let lasting = self.load_lasting(None)?;
-        let [ours, theirs] = [&self.loaded, &lasting].map(|job| {
-            Vec::from_iter(job.graph.chains.iter().map(|it| (it.name.clone(), it.inputs.clone())))
-        });
-        Ok((ours == theirs).then_some(lasting))
-    }
+/// The engine of a host, with the script that it has planned. Errors are those of that engine.
+pub trait HostedEngine: Debug + Send + Sync {
+    fn version(&self) -> &str;
 
-    /// Loads the job with times to live that no run reaches, and with `emit_strategy` in place of
-    /// the strategies of its watermarks.
-    fn load_lasting(&self, emit_strategy: Option<&str>) -> Result<Arc<LoadedJob>, String> {
-        let mut spec = self.loaded.spec.clone();
-        if let Some(value) = spec.options.get_mut(STATE_TTL)
-            && expires(value)
-        {
-            *value = LASTING.into();
-        }
-        let script = spec.script.as_mut().expect("the job is a script");
-        script.text = lasting_script(&script.text, emit_strategy);
-        LoadedJob::load(Arc::clone(&self.loaded.flink), spec, self.loaded.timeout)
-            .map_err(|failure| failure.to_string())
-    }
+    /// Whether the script has the same operators with times to live that no run reaches.
+    fn can_suspend_expiry(&self) -> Result<bool, String>;
+
+    /// Runs the script by a schedule, without expiry.
+    fn run(&self, job: &Job, schedule: &Schedule) -> Result<ScheduleResult, String>;
 }
 
-fn expires(ttl: &str) -> bool {
-    parse_duration(ttl).is_some_and(|ttl| !ttl.is_zero())
+pub fn column_types(sink: &PlannedSink) -> Vec<SqlType> {
+    sink.relation.columns.iter().map(|column| column.ty).collect()
 }
 
-/// Changes the options in the script itself, because they take precedence over those of the job.
-fn lasting_script(text: &str, emit_strategy: Option<&str>) -> String {
-    let (mut ttls, mut table_options) = (Vec::new(), Vec::new());
-    for parsed in parse(text, None, &[]) {
-        match parsed.statement {
-            Ok(Statement::Set(set)) if set.key == STATE_TTL => ttls.push(set),
-            Ok(
-                Statement::Create(.., Definition::Table { table, .. })
-                | Statement::Alter(.., table),
-            ) => table_options.extend(table.options),
-            _ => {}
-        }
-        for hint in parsed.hints {
-            match (hint.name.as_str(), hint.options) {
-                ("STATE_TTL", Ok(options)) => ttls.extend(options),
-                ("OPTIONS", Ok(options)) => table_options.extend(options),
-                _ => {}
-            }
-        }
-    }
-    ttls.retain(|ttl| expires(&ttl.value));
-    let mut changes = Vec::from_iter(ttls.into_iter().map(|ttl| (ttl, LASTING)));
-    for option in table_options {
-        if let Some(strategy) = emit_strategy
-            && option.key == EMIT_STRATEGY
-        {
-            changes.push((option, strategy));
-        }
-    }
-    with_option_values(text, changes)
+/// Applies [`sorted_maps`] to the fields that follow the kind of a change.
+pub fn with_sorted_maps(change: &[Value], types: &[SqlType]) -> Vec<Value> {
+    let mut change = change.to_vec();
+    change.iter_mut().skip(1).zip(types).for_each(|(value, ty)| *value = sorted_maps(value, *ty));
+    change
 }
 
 impl JobOracle {
-    pub(crate) fn on_flink(planned: &PlannedJob, hosted: HostedPlan) -> JobOracle {
+    pub fn on_flink(planned: &PlannedJob, hosted: HostedPlan) -> JobOracle {
         JobOracle {
             job: planned.job.clone(),
             sinks: planned.sinks.iter().map(|sink| SinkOracle::new(planned, sink)).collect(),
@@ -151,10 +106,9 @@ impl HostedJob<'_> {
         }));
         steps.extend([CLOCK, CLOCK + TIMER_HORIZON].map(|clock| self.last_step(clock)));
         let schedule = Schedule { race: None, steps };
-        // A schedule decides only on periodic watermarks.
-        let flink = schedule.run_on_flink(job, &self.plan.load_lasting(Some("on-periodic"))?);
+        let flink = self.plan.engine.run(job, &schedule)?;
         let own = schedule.run(job, &self.oracle.without_expiry(&self.plan.own));
-        let mut both = [flink.map_err(|failure| failure.to_string())?, own.map_err(|why| why.0)?];
+        let mut both = [flink, own.map_err(|why| why.0)?];
         for sink in &self.oracle.sinks {
             let types = column_types(&sink.plan);
             let steps = both.iter_mut().flat_map(|result| &mut result.changes);
@@ -284,23 +238,5 @@ impl HostedJob<'_> {
             }
         }
         driver.harness.watermark(&table.name, END)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_values_of_options_change() {
-        let script = |ttl: &str, unquoted_ttl: &str, strategy: &str| {
-            format!(
-                "SET '{STATE_TTL}' = /* 1 h */ '{ttl}'; SET {STATE_TTL} = {unquoted_ttl};
-             CREATE TABLE t (k STRING, f AS own(k)) WITH ('{EMIT_STRATEGY}' = '{strategy}');
-             SELECT /*+ STATE_TTL('t' = '{ttl}', 'u' = '0') */ 'on-event', '1 h' FROM t"
-            )
-        };
-        let changed = lasting_script(&script("1 h", "2 h", "on-event"), Some("on-periodic"));
-        assert_eq!(changed, script(LASTING, &format!("'{LASTING}'"), "on-periodic"));
     }
 }

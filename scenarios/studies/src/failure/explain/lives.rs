@@ -12,6 +12,7 @@ use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::fact::{Fact, IsFact};
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
+use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{Guarantee, Role};
 use stormglass_inputs::rows::RowField;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -71,7 +72,7 @@ pub fn traced(setup: Setup) -> Setup {
 pub fn briefly_traced(setup: Setup) -> Setup {
     // A program is slow to run again, and need not repeat its failure.
     let is_brief = setup.log.len() >= MIN_RECORDS_FOR_BRIEF_TRACE
-        && !setup.scenario.has_programs()
+        && setup.scenario.hosting() != Hosting::Subprocesses
         && !setup.topology.components().iter().any(|component| component.is_hosted())
         // Only a whole trace shows the records that are lost between two tasks.
         && setup.scenario.guarantee != Guarantee::AtMostOnce;

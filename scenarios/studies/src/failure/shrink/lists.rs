@@ -1,6 +1,7 @@
 //! Shrink passes that remove list elements: faults, forks, rare events, operations, planted bugs
 //! and settings.
 
+use stormglass_format::host::JOB_TABLE;
 use stormglass_format::scenario::Operation;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Instant;
@@ -24,7 +25,7 @@ const PROTECTED_KEYS: [&str; 20] = [
     "allow-hazards",
     "topology.script",
     "topology.engine",
-    "topology.jar",
+    JOB_TABLE,
     "guarantee",
     "assume",
     "limits",

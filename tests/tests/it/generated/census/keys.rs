@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use stormglass::prelude::Hosts;
 use stormglass_format::declaration::{KeyDeclaration, plain};
 use stormglass_format::scenario::{JobKind, Scenario};
 use stormglass_generators::jobs::GeneratedJob;
@@ -14,7 +15,7 @@ use super::declared::Declared;
 
 /// All keys but those that `faults` and `operators` count.
 static KEYS: LazyLock<Vec<KeyDeclaration>> = LazyLock::new(|| {
-    let mut keys = KeyDeclaration::of_scenario(&Registry::default());
+    let mut keys = KeyDeclaration::of_scenario(&Registry::default().with_hosts());
     keys.retain(|table| table.key != "fault" && table.key != "chaos");
     for table in &mut keys {
         table.keys.retain(|key| key.variant.iter().all(|variant| variant.values != ["generated"]));

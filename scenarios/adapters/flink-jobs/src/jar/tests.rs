@@ -1,6 +1,9 @@
 use serde_json::json;
 use stormglass_sim::settings::SettingsValue;
 
+use stormglass_scenarios::run::host::register;
+use stormglass_topologies::Registry;
+
 use super::implied::ImpliedKeys;
 use super::*;
 
@@ -27,6 +30,10 @@ fn graph() -> JobGraph {
     serde_json::from_value(graph).unwrap()
 }
 
+fn registry() -> Registry {
+    register(Registry::default(), FlinkHost::default())
+}
+
 /// Returns the implied scenario, as a case reads it from its text.
 fn scenario(settings: &[&str]) -> Result<Scenario, Diagnostic> {
     let text = "topology.jar.file = 'shop.jar'\n";
@@ -36,11 +43,13 @@ fn scenario(settings: &[&str]) -> Result<Scenario, Diagnostic> {
     let keys = ImpliedKeys { origin: &origin, jar: &jar, graphs: vec![&graph] };
     let implied = origin.with_keys_of_jar(keys.all(Default::default())?)?;
     let reread = |origin: &SourceText| {
-        Scenario::parse_with(origin.text_and_settings().unwrap().0, "shop.jar", settings)
+        let (text, _) = origin.text_and_settings().unwrap();
+        let settings = Vec::from_iter(settings.iter().copied().map(Into::into));
+        Scenario::parse_job(text, "shop.jar", &settings, &|_| unreachable!(), &registry())
     };
     let measured = reread(&implied)?.with_samples(&|file, _| {
         let partitions = file.contains("records").then_some(5);
-        Some(crate::SampleSize { records: 60, partitions })
+        Some(stormglass_format::SampleSize { records: 60, partitions })
     })?;
     reread(&measured.origin)
 }
@@ -73,7 +82,7 @@ fn a_campaign_outlasts_a_short_transaction_timeout() {
 #[test]
 fn a_topic_needs_records_and_a_jar_needs_permission() {
     assert!(scenario(&[]).unwrap_err().to_string().contains("--input shop.orders=FILE"));
-    let problem = scenario(&[ORDERS]).unwrap().topology(&Registry::default()).unwrap_err();
+    let problem = scenario(&[ORDERS]).unwrap().topology(&registry()).unwrap_err();
     assert!(problem.to_string().contains("--allow-programs"), "{problem}");
 }
 
@@ -81,7 +90,7 @@ fn a_topic_needs_records_and_a_jar_needs_permission() {
 fn twelve_seeds_in_a_row_have_both_backends_and_all_rescales() {
     let scenario = scenario(&[ORDERS, "topology.jar.varies=true"]).unwrap();
     let drawn = Vec::from_iter((700..712).map(|seed| scenario.with_drawn_settings(seed)));
-    let jars = drawn.iter().filter_map(|scenario| scenario.topology.jar.as_ref());
+    let jars = drawn.iter().map(|scenario| JarSettings::of(scenario).unwrap());
     assert_eq!(jars.filter(|jar| jar.backend == JarBackend::Rocksdb).count(), 3);
     let rescaled = drawn.iter().filter(|scenario| !scenario.operations.is_empty());
     let labels = Vec::from_iter(rescaled.map(|scenario| &scenario.drew["rescale"]));
@@ -106,4 +115,18 @@ fn what_a_jar_cannot_do_is_refused_by_name() {
     }
     let wide = scenario(&[ORDERS, "topology.parallelism.kafka=5"]).unwrap();
     assert_eq!(check_parallelism(&wide, &graph()).unwrap_err().help, "write at most 4");
+}
+
+#[test]
+fn a_scenario_that_was_read_without_the_host_is_validated_before_its_run() {
+    let valid = scenario(&[ORDERS]).unwrap();
+    for (setting, expected) in [
+        ("topology.jar.backnd=heap", "did you mean `backend`"),
+        ("topology.jar.timeout=0s", "timeout"),
+    ] {
+        let problem = valid.set(setting).unwrap().prepared(&registry(), 0).unwrap_err();
+        assert!(problem.to_string().contains(expected), "{problem}");
+    }
+    let problem = valid.topology(&Registry::default()).unwrap_err();
+    assert_eq!(problem.message, "this job needs a host");
 }

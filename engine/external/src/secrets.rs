@@ -91,7 +91,7 @@ impl Secrets {
     }
 
     /// As [`Secrets::reveal`], for a message in JSON.
-    pub(crate) fn reveal_json(&mut self, json: &str) -> String {
+    pub fn reveal_json(&mut self, json: &str) -> String {
         self.replace(json, true)
     }
 
@@ -137,7 +137,7 @@ impl Secrets {
     }
 
     /// Returns a message of a program with stand-ins in place of the values that cannot be data.
-    pub(crate) fn conceal_json(&self, json: String) -> String {
+    pub fn conceal_json(&self, json: String) -> String {
         let distinct = self
             .longest_first()
             .into_iter()

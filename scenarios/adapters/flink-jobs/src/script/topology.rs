@@ -13,14 +13,15 @@ use stormglass_api::value::Value;
 use stormglass_flink_host::chain::{HostedOptions, TopicReader, add_chains};
 use stormglass_flink_host::graph::{JobGraph, JobSink, ScriptTable};
 use stormglass_flink_host::job::LoadedJob;
+use stormglass_reference_sql::run_oracle::on_flink::{column_types, with_sorted_maps};
+use stormglass_reference_sql::run_oracle::{HostedPlan, JobOracle};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_plan::job::{Insert, Job};
 use stormglass_sql_plan::physical::facts::{PlannedJob, PlannedSink};
 use stormglass_sql_syntax::{SqlResult, fail_at};
 
+use super::expiry::FlinkEngine;
 use super::target_name;
-use crate::meaning::sorted_maps;
-use crate::run_oracle::{HostedPlan, JobOracle};
 
 /// Leaves the decoding to Flink. The table's own spout says how the topic is filled.
 #[derive(Clone, Debug)]
@@ -59,17 +60,6 @@ impl Bolt for ChangeWriter {
         cx.emit(&with_sorted_maps(tuple.values[0].items(), &self.types));
         Ok(())
     }
-}
-
-pub fn column_types(sink: &PlannedSink) -> Vec<SqlType> {
-    sink.relation.columns.iter().map(|column| column.ty).collect()
-}
-
-/// Applies [`sorted_maps`] to the fields that follow the kind of a change.
-pub fn with_sorted_maps(change: &[Value], types: &[SqlType]) -> Vec<Value> {
-    let mut change = change.to_vec();
-    change.iter_mut().skip(1).zip(types).for_each(|(value, ty)| *value = sorted_maps(value, *ty));
-    change
 }
 
 /// Returns the insert whose sink gets the rows that Flink writes to a table.
@@ -118,7 +108,7 @@ pub fn on_flink(
     for sink in &planned.sinks {
         add_sink(&mut builder, sink, &planned.job, &own, &loaded.graph);
     }
-    let hosted = HostedPlan { loaded: Arc::clone(loaded), own };
+    let hosted = HostedPlan { engine: Arc::new(FlinkEngine(Arc::clone(loaded))), own };
     builder.whole_input(Arc::new(JobOracle::on_flink(planned, hosted)));
     Ok(builder)
 }

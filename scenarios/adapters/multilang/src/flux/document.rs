@@ -7,9 +7,9 @@ use serde_json::Value;
 use stormglass_sim::settings::suggest;
 use stormglass_sql_plan::is_secret_name;
 
-use crate::problem::Diagnostic;
-use crate::secrets::Secrets;
-use crate::yaml::{YamlNode, YamlValue, error_at};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::secrets::Secrets;
+use stormglass_format::yaml::{YamlNode, YamlValue, error_at};
 
 /// The surroundings of a Flux file.
 pub struct FluxFiles<'a> {

@@ -6,10 +6,10 @@ use serde_json::{Map, Value};
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 
 use super::document::Entry;
-use crate::problem::Diagnostic;
-use crate::scenario::{ComponentInput, ComponentRole};
-use crate::storm_topology::components::{KAFKA_FIELDS, KAFKA_TOPIC};
-use crate::storm_topology::conf::kafka_property;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{ComponentInput, ComponentRole};
+use stormglass_format::storm_topology::components::{KAFKA_FIELDS, KAFKA_TOPIC};
+use stormglass_format::storm_topology::conf::kafka_property;
 
 const SHELL_SPOUT: &str = "org.apache.storm.flux.wrappers.spouts.FluxShellSpout";
 const SHELL_BOLT: &str = "org.apache.storm.flux.wrappers.bolts.FluxShellBolt";

@@ -1,11 +1,12 @@
 //! The keys that name a Java job of Flink.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use stormglass_flink_host::delays::RestoreDelay;
-use stormglass_sim::settings::POSITIVE;
-use stormglass_sim::settings::settings;
+use stormglass_format::host::{Hosting, JOB_TABLE};
+use stormglass_format::problem::{Diagnostic, InvalidValue, invalid};
+use stormglass_format::scenario::Scenario;
+use stormglass_sim::settings::{POSITIVE, Ranges, SettingsValue, settings};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
@@ -82,9 +83,6 @@ pub enum JarBackend {
 }
 
 impl JarSettings {
-    /// The key of `parallelism` that stands for all chains that can be rescaled.
-    pub const ALL_CHAINS: &str = "*";
-
     /// Whether an entry of `allow-access` is an address, and not a folder.
     pub fn is_address(place: &str) -> bool {
         place.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
@@ -94,14 +92,23 @@ impl JarSettings {
     pub fn topic_key(topic: &str) -> String {
         topic.replace(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-', "_")
     }
-}
 
-/// Returns the one of a jar's topics that becomes the scenario's `input`.
-pub(crate) fn first_topic<'a>(keys: impl Iterator<Item = &'a String>) -> Option<&'a String> {
-    keys.min_by_key(|key| (*key != "input", *key))
-}
+    /// Reads the settings of a job that this host has accepted.
+    pub(crate) fn of(scenario: &Scenario) -> Result<JarSettings, Diagnostic> {
+        let keys = scenario.topology.jar.as_ref().expect("the job runs on Flink");
+        JarSettings::read(&keys.0).map_err(|mistake| scenario.origin.locate_error(mistake))
+    }
 
-/// Whether a name on the command line is that of a jar.
-pub fn is_jar(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("jar"))
+    pub(crate) fn check(&self, scenario: &Scenario) -> Result<(), InvalidValue> {
+        self.check_ranges().map_err(|wrong| wrong.under(JOB_TABLE))?;
+        let is_upgraded = scenario.operations.iter().any(|spec| spec.operation.new_jar().is_some());
+        if self.restore_delay != RestoreDelay::None
+            && (is_upgraded || scenario.hosting() == Hosting::Script)
+        {
+            let message = "`topology.jar.restore-delay` does not go with a job on Flink: a script \
+                           or an upgrade is judged by the clock of the cluster";
+            return invalid("topology.jar.restore-delay", message, "remove it");
+        }
+        Ok(())
+    }
 }

@@ -10,9 +10,9 @@ use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeEntry, TreeNode}
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;
 
-use crate::problem::Diagnostic;
-use crate::scenario::{ComponentInput, ComponentRole, Override, StormGrouping};
-use crate::secrets::Secrets;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{ComponentInput, ComponentRole, Override, StormGrouping};
+use stormglass_format::secrets::Secrets;
 
 mod classes;
 mod document;

@@ -6,9 +6,6 @@ use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sql_plan::{Script, parse_type};
 use stormglass_sql_syntax::Statement;
 
-/// The key of the scenario that holds its text.
-pub(crate) const KEY: &str = "scripts.stand-in";
-
 pub(super) fn script(original: &str, graph: &JobGraph) -> String {
     let parsed = stormglass_sql_syntax::parse(original, None, &[]).into_iter();
     let sets = parsed.filter_map(|parsed| match parsed.statement {

@@ -1,59 +1,51 @@
 //! The verdict on a Java job of Flink. The other checkers have judged the cluster around its
 //! operators; the host compares the results of the operators themselves.
 
-use std::collections::BTreeMap;
-
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::cluster::ClusterHost;
 use stormglass_flink_host::delays::RestoreDelay;
 use stormglass_flink_host::diagnosis::{self, Diagnosis, Mistake, ReleasedRows};
 use stormglass_flink_host::graph::{Chain, JobSink, JobSinkKind};
 use stormglass_flink_host::job::LoadedJob;
+use stormglass_flink_host::protocol::{StateFate, StateMatch};
 use stormglass_flink_rules::options::table::PARALLELISM;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::{Guarantee, JarSettings, Operation, Scenario};
-use stormglass_inputs::rows::PublishedRow;
-use stormglass_runner::difference::count_rows;
+use stormglass_format::host::Hosting;
+use stormglass_format::scenario::{Guarantee, Operation, Scenario};
+use stormglass_scenarios::outcome::assumptions::Assumed;
+use stormglass_scenarios::outcome::fates::{Fate, FateEffect, FateRule};
+use stormglass_scenarios::outcome::{Cause, RunOutcome, UpgradeEffect, UpgradedState, Why};
+use stormglass_scenarios::run::host::EndedRun;
+use stormglass_scenarios::run::{self, Setup, SpareTasks, add_stuck_rows, states_partitions};
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation, WrongRows};
 
-use super::cluster::SimulatedCluster;
-use super::inspect::endless::{SpareTasks, add_stuck_rows, states_partitions};
-use super::savepoint::start_effects;
-use super::savepoint::state_match::hosted_state;
-use super::setup::Setup;
-use crate::outcome::assumptions::Assumed;
-use crate::outcome::fates::{Fate, FateEffect, FateRule};
-use crate::outcome::rows::{RowRecording, SinkRows};
-use crate::outcome::{Cause, RunOutcome, UpgradeEffect, Why};
+use crate::settings::JarSettings;
 
-/// Adds the check `same-rows` to an outcome, and a finding if that does not pass. Returns the
-/// fates of late rows.
-pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Vec<Fate> {
-    let mut late = Vec::new();
-    let Some(host) = &cluster.world.watcher().host else { return late };
-    update_states(cluster, host, outcome);
-    let scenario = &cluster.setup.scenario;
-    let has_meaning = scenario.is_hosted_script() && scenario.lack_of_meaning().is_none();
-    let job = job_of(&cluster.setup.topology).expect("a host has a job");
+/// Adds the check `same-rows` to an outcome, and a finding if that does not pass.
+pub(crate) fn judge(host: &ClusterHost, run: &mut EndedRun<'_>, outcome: &mut RunOutcome) {
+    update_states(run, host, outcome);
+    let (setup, late) = (run.setup(), &mut run.late_rows);
+    let scenario = &setup.scenario;
+    let has_meaning = scenario.hosting() == Hosting::Script && scenario.lack_of_meaning().is_none();
+    let job = job_of(&setup.topology).expect("a host has a job");
     add_assumptions(scenario, job, &mut outcome.assumptions);
     let result = diagnose(host, has_meaning, outcome).and_then(|all| {
-        all.into_iter().for_each(|found| apply(found, &cluster.setup, job, &mut late, outcome));
+        all.into_iter().for_each(|found| apply(found, setup, job, late, outcome));
         outcome.unjudged().map_or(Ok(()), |_| Err(Skipped::AlreadyDecided))
     });
-    let may_change = scenario.is_hosted_script() || scenario.allows(Operation::UPGRADE_HAZARD);
+    let may_change =
+        scenario.hosting() == Hosting::Script || scenario.allows(Operation::UPGRADE_HAZARD);
     if result == Err(Skipped::Upgraded) && !may_change && outcome.findings.is_empty() {
         for found in diagnosis::of_upgrade(host) {
-            apply(found, &cluster.setup, job, &mut late, outcome);
+            apply(found, setup, job, late, outcome);
         }
     }
-    let is_asked = |jar: &JarSettings| {
-        jar.restore_delay != RestoreDelay::None
-            && scenario.origin.as_written().has_key("topology.jar.restore-delay")
-    };
+    let is_asked = scenario.origin.as_written().has_key("topology.jar.restore-delay")
+        && JarSettings::of(scenario).is_ok_and(|jar| jar.restore_delay != RestoreDelay::None);
     let note = match host.delay_note() {
         Some(note) => (!outcome.findings.is_empty()).then_some(note),
-        None => scenario.topology.jar.iter().any(is_asked).then(|| {
+        None => is_asked.then(|| {
             "topology.jar.restore-delay had no effect: no restore had such a time to wait for"
                 .into()
         }),
@@ -62,31 +54,15 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Vec
         let component = Name(job.graph.name.clone());
         outcome.warnings.push(Warning::Program { component, note: UserText(note) });
     }
-    for rows in outcome.rows.iter_mut().filter(|_| cluster.setup.record.rows == RowRecording::All) {
-        rows.read_back = read_back(cluster, rows);
-    }
     if !has_meaning {
         outcome.checks.push(CheckFacts::new(CheckKind::SameRows, result));
     }
-    late
-}
-
-/// Returns the count of each row in the table of a sink, if a real connector writes it.
-pub(super) fn read_back(
-    cluster: &SimulatedCluster,
-    rows: &SinkRows,
-) -> Option<BTreeMap<PublishedRow, i64>> {
-    let texts = cluster.world.watcher().host.as_ref()?.table(&rows.sink)?;
-    Some(count_rows(texts.iter().map(|text| PublishedRow {
-        values: [text.as_str().into()].into(),
-        fields: rows.fields.clone().into(),
-    })))
 }
 
 fn add_assumptions(scenario: &Scenario, job: &LoadedJob, all: &mut Vec<Assumed>) {
     let graph = &job.graph;
     all.extend(graph.assumptions.iter().cloned().map(|condition| Assumed::Setting { condition }));
-    if scenario.is_hosted_script() {
+    if scenario.hosting() == Hosting::Script {
         return;
     }
     if graph.checkpoint_interval_ms.is_none() && !scenario.decides_checkpoints() {
@@ -106,19 +82,31 @@ fn add_assumptions(scenario: &Scenario, job: &LoadedJob, all: &mut Vec<Assumed>)
     }
 }
 
+/// Returns the effect of an upgrade on a state of a jar.
+pub(crate) fn hosted_state(found: StateMatch, ignores_unclaimed: bool) -> UpgradedState {
+    let effect = match found.fate {
+        StateFate::Kept => UpgradeEffect::Kept,
+        StateFate::Unknown => UpgradeEffect::Unknown,
+        StateFate::New => UpgradeEffect::New,
+        StateFate::Incompatible => UpgradeEffect::RefusedAtTaskStart,
+        StateFate::Unclaimed if !ignores_unclaimed => UpgradeEffect::RefusedAtSubmission,
+        StateFate::Unclaimed | StateFate::Unused => UpgradeEffect::Lost,
+    };
+    UpgradedState { component: found.operator, state: found.state, effect, reason: found.reason }
+}
+
 /// Marks the states of an upgrade as kept that the new job has asked for while it ran.
-fn update_states(cluster: &SimulatedCluster, host: &ClusterHost, outcome: &mut RunOutcome) {
+fn update_states(run: &EndedRun<'_>, host: &ClusterHost, outcome: &mut RunOutcome) {
     let Some(facts) = outcome.upgrades.last_mut().filter(|facts| facts.has_started) else { return };
     let is_open = |effect| matches!(effect, UpgradeEffect::Unknown | UpgradeEffect::Lost);
     if facts.states.iter().any(|state| is_open(state.effect))
-        && let Some(old) = cluster.setup.old_run()
-        && let Some(job) = job_of(&cluster.setup.topology)
+        && let Some(job) = job_of(&run.setup().topology)
     {
         match host.session.match_states(job) {
             Ok(all) => {
                 // A job that has started has ignored each unclaimed state.
                 facts.states = all.into_iter().map(|one| hosted_state(one, true)).collect();
-                start_effects::add_to(&mut facts.states, &old.effects);
+                run.add_start_effects(&mut facts.states);
             }
             Err(failure) => outcome.warnings.push(Warning::Program {
                 component: Name(job.graph.name.clone()),
@@ -177,7 +165,7 @@ fn apply(
                 "{} emits records but no watermark; give it a WatermarkStrategy that emits some",
                 job.graph.chains[chain].operators[0].label
             );
-            add_stuck_rows(scenario, rows, cause, outcome);
+            add_stuck_rows(scenario, released(rows), cause, outcome);
         }
         Diagnosis::SpareTasks { chain, rows } => {
             let Chain { name, parallelism: tasks, source, .. } = &job.graph.chains[chain];
@@ -187,7 +175,11 @@ fn apply(
             let is_stated = readers.all(|spout| states_partitions(scenario, spout))
                 && (*tasks != Chain::DEFAULT_PARALLELISM
                     || job.spec.options.contains_key(PARALLELISM));
-            SpareTasks { source, tasks: *tasks, is_stated }.judge(scenario, rows, outcome);
+            SpareTasks { source, tasks: *tasks, is_stated }.judge(
+                scenario,
+                released(rows),
+                outcome,
+            );
         }
         Diagnosis::Late { chain, rows } => {
             let place = &job.graph.chains[chain].name;
@@ -214,6 +206,10 @@ fn apply(
             outcome.findings.doubt(Cause::Undecided, Why::RowsNotComparable { why: UserText(why) });
         }
     }
+}
+
+fn released(ReleasedRows { sink, rows, all }: ReleasedRows) -> run::ReleasedRows {
+    run::ReleasedRows { sink, rows, all }
 }
 
 /// Adds a violation. `allowances` are the names that together accept it, if any do.

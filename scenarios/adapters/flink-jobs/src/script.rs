@@ -8,12 +8,12 @@ use stormglass_flink_host::local_run::LocalRun;
 use stormglass_flink_host::protocol::{
     HostFailure, HostedRow, SessionMode, SourceRecord, StateMatch, TaskAction,
 };
-use stormglass_sql_plan::job::{Insert, Job};
-
-use crate::schedule::{
+use stormglass_reference_sql::schedule::{
     InputStep, Schedule, ScheduleResult, SinkChanges, StepEnd, StepRecord, has_transactions,
 };
+use stormglass_sql_plan::job::{Insert, Job};
 
+pub(crate) mod expiry;
 pub mod topology;
 
 /// Returns the name that the target of an insert has in [`JobGraph::tables`].
@@ -26,32 +26,28 @@ pub fn is_row_of(graph: &JobGraph, row: &HostedRow, table: &str) -> bool {
     graph.sinks[row.sink].table.is_some_and(|at| graph.tables[at].name == table)
 }
 
-impl Schedule {
-    /// Runs all steps on Flink, whose operators are not audited. Tasks race only if `loaded` has a
-    /// parallelism above 1.
-    ///
-    /// # Errors
-    /// If the job or its host fails.
-    pub fn run_on_flink(
-        &self,
-        job: &Job,
-        loaded: &Arc<LoadedJob>,
-    ) -> Result<ScheduleResult, HostFailure> {
-        let (mut driver, mut changes) = (HostedDriver::new(loaded, self.race), Vec::new());
-        for step in &self.steps {
-            let rows = driver.step(step)?;
-            let is_visible =
-                |insert: &&Insert| !step.end.is_crash() || !has_transactions(job, insert);
-            let of_sink = |insert: &Insert| {
-                let table = target_name(job, insert);
-                let own = rows.iter().filter(|row| is_row_of(&loaded.graph, row, table));
-                (insert.sink.clone(), own.map(|row| row.change.clone()).collect())
-            };
-            changes
-                .push(SinkChanges::from_iter(job.inserts.iter().filter(is_visible).map(of_sink)));
-        }
-        Ok(ScheduleResult { changes, violation: None, rules: Vec::new() })
+/// Runs all steps on Flink, whose operators are not audited. Tasks race only if `loaded` has a
+/// parallelism above 1.
+///
+/// # Errors
+/// If the job or its host fails.
+pub fn run_on_flink(
+    schedule: &Schedule,
+    job: &Job,
+    loaded: &Arc<LoadedJob>,
+) -> Result<ScheduleResult, HostFailure> {
+    let (mut driver, mut changes) = (HostedDriver::new(loaded, schedule.race), Vec::new());
+    for step in &schedule.steps {
+        let rows = driver.step(step)?;
+        let is_visible = |insert: &&Insert| !step.end.is_crash() || !has_transactions(job, insert);
+        let of_sink = |insert: &Insert| {
+            let table = target_name(job, insert);
+            let own = rows.iter().filter(|row| is_row_of(&loaded.graph, row, table));
+            (insert.sink.clone(), own.map(|row| row.change.clone()).collect())
+        };
+        changes.push(SinkChanges::from_iter(job.inserts.iter().filter(is_visible).map(of_sink)));
     }
+    Ok(ScheduleResult { changes, violation: None, rules: Vec::new() })
 }
 
 /// A script that runs step by step on Flink. The first subtask of a source reads all its records.

@@ -1,5 +1,6 @@
-//! Refuses the settings with which the operators of a jar cannot be hosted.
+//! Refuses the settings with which the cluster cannot run hosted operators.
 
+use crate::host::Hosting;
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{ActionKind, Role};
 use crate::scenario::{
@@ -7,21 +8,18 @@ use crate::scenario::{
     TopicPlace,
 };
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
-use stormglass_flink_host::delays::RestoreDelay;
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let Scenario { topology, checkpoint, .. } = scenario;
-    let Some(jar) = &topology.jar else { return Ok(()) };
-    let has_jar = scenario.has_jar();
-    let is_upgraded = scenario.operations.iter().any(|spec| spec.operation.new_jar().is_some());
-    let is_delayed = jar.restore_delay != RestoreDelay::None;
-    let delay = [("topology.jar.restore-delay", is_delayed && (is_upgraded || !has_jar))];
-    refuse("", &delay, "a script or an upgrade is judged by the clock of the cluster")?;
+    if !scenario.hosting().is_complete() {
+        return Ok(());
+    }
+    let is_job = scenario.hosting() == Hosting::Job;
     let functions = [("topology.functions", !topology.functions.is_empty())];
     refuse("", &functions, "it takes Java functions from `--class-path`")?;
     let other_jobs = [
         ("topology.max-parallelism", topology.max_parallelism.is_some()),
-        ("topology.services", !topology.services.is_empty() && has_jar),
+        ("topology.services", !topology.services.is_empty() && is_job),
         ("services.broker", !scenario.cluster.is_kafka(Role::Broker)),
         ("services.receiver", scenario.cluster.kind_of("receiver") == RabbitMqSettings::KIND),
     ];
@@ -38,7 +36,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     ];
     refuse("", &other_state, "its state lies in `topology.jar.backend`")?;
     refuse("", &[("submit", !scenario.submissions.is_empty())], "it runs alone on its cluster")?;
-    scenario.topic_places().try_for_each(|place| check_topic(&place, has_jar))?;
+    scenario.topic_places().try_for_each(|place| check_topic(&place, is_job))?;
     for (number, fault) in (1..).zip(&scenario.faults) {
         if matches!(fault.action.kind(), ActionKind::Rewind | ActionKind::Trim) {
             return invalid(format!("fault.{number}"), "a jar reads each offset once", "remove it");
@@ -47,7 +45,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     Ok(())
 }
 
-fn check_topic(place: &TopicPlace<'_>, has_jar: bool) -> Result<(), InvalidValue> {
+fn check_topic(place: &TopicPlace<'_>, is_job: bool) -> Result<(), InvalidValue> {
     let (table, topic) = (place.path(""), place.settings);
     let other_places = [
         ("service", topic.service.is_some()),
@@ -61,7 +59,7 @@ fn check_topic(place: &TopicPlace<'_>, has_jar: bool) -> Result<(), InvalidValue
         ("repeats", topic.repeats.is_some()),
     ];
     refuse(&table, &open_inputs, "it is judged by the whole of a fixed input")?;
-    let is_recorded = has_jar && matches!(topic.source, InputSource::Rows { .. });
+    let is_recorded = is_job && matches!(topic.source, InputSource::Rows { .. });
     let changes = [
         ("partitions", is_recorded && topic.partitions != 1),
         ("poison", is_recorded && topic.poison.is_some()),

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::survey::{Survey, survey};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Override, SourceText, to_toml};
 use stormglass_sim::settings::{SettingsValue, TreeNode};
-use stormglass_topologies::Registry;
 
-use super::{load_failure, topics_of};
-use crate::problem::Diagnostic;
-use crate::scenario::{JarSettings, Override, SourceText, to_toml};
+use super::{load_failure, spec, topics_of};
+use crate::FlinkHost;
+use crate::settings::JarSettings;
 
 #[derive(Debug)]
 pub struct SurveyedJar {
@@ -28,7 +29,7 @@ pub fn survey_jar(
     file: &str,
     settings: &[Override],
     folder: &str,
-    registry: &Registry,
+    host: &FlinkHost,
     on_step: &dyn Fn(&str),
 ) -> Result<SurveyedJar, Diagnostic> {
     let text = format!("topology.jar = {{ file = {}, varies = true }}", TreeNode::from(file));
@@ -36,9 +37,9 @@ pub fn survey_jar(
     let mut keys = origin.document().cloned().unwrap_or_default();
     let jar = JarSettings::read(keys.child("topology").child("jar"))
         .map_err(|mistake| origin.locate_error(mistake))?;
-    let flink =
-        FlinkInstallation::find(registry.flink()).map_err(|why| Diagnostic::new(file, why))?;
-    let survey = survey(&flink, jar.spec(file, &origin), jar.timeout, on_step)
+    let flink = FlinkInstallation::find(host.folder.as_deref())
+        .map_err(|why| Diagnostic::new(file, why))?;
+    let survey = survey(&flink, spec(&jar, file, &origin), jar.timeout, on_step)
         .map_err(|failure| load_failure(file, &origin, failure))?;
     keys.set("topology.jar.replace", survey.job.spec.replaced.write());
     let mut files = BTreeMap::new();

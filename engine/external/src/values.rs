@@ -24,7 +24,7 @@ pub fn quoted(text: &str) -> String {
 }
 
 /// Replaces the constants that Python writes, but JSON lacks. Storm reads infinity as a string.
-pub(crate) fn without_constants(json: &str) -> Cow<'_, str> {
+pub fn without_constants(json: &str) -> Cow<'_, str> {
     if !json.contains("NaN") && !json.contains("Infinity") {
         return json.into();
     }
@@ -90,7 +90,7 @@ pub fn to_json(value: &Value) -> String {
     }
 }
 
-pub(crate) fn list_to_json(items: &[Value]) -> String {
+pub fn list_to_json(items: &[Value]) -> String {
     format!("[{}]", items.iter().map(to_json).collect::<Vec<_>>().join(","))
 }
 

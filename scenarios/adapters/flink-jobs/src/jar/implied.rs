@@ -7,17 +7,19 @@ use std::path::Path;
 use stormglass_flink_host::graph::{JobGraph, JobSink};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_flink_rules::options::table::RESTART_STRATEGY;
+use stormglass_format::host::ALL_CHAINS;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::rate_for;
+use stormglass_format::scenario::{
+    InputSource, OperationSpec, STAND_IN_KEY, SourceText, first_topic, flink_version, parse_shipped,
+};
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sql_plan::FlinkVersion;
-use stormglass_topologies::Registry;
 
-use super::{JobTopic, stand_in, topics_of};
-use crate::problem::Diagnostic;
-use crate::scenario::{
-    InputSource, JarSettings, OperationSpec, SourceText, first_topic, flink_version, parse_shipped,
-    release_of,
-};
+use super::{JobTopic, load_all, release_of, stand_in, topics_of};
+use crate::FlinkHost;
+use crate::settings::JarSettings;
 
 /// The cluster recovers quickly, so that a short input has room for several failures.
 const CLUSTER: &str = r#"
@@ -36,15 +38,12 @@ const TIGHT_TIMEOUT: Span = Span::secs(10);
 /// Time for which Flink, by default, waits for a lost machine.
 const FLINK_HEARTBEAT_TIMEOUT: Span = Span::secs(50);
 
-const INPUT_SECONDS: u64 = 6;
-/// Number of records above which the input takes longer.
-const MAX_RECORDS_IN_TIME: u64 = 6_000;
 /// Number of records that is assumed for a topic without a file.
 const USUAL_RECORDS: u64 = 1_000;
 const KAFKA_PARTITIONS: u64 = 2;
 
 /// Loads the jar that a text names, if any, and adds the keys that it implies.
-pub(crate) fn add_keys(origin: SourceText, registry: &Registry) -> Result<SourceText, Diagnostic> {
+pub(crate) fn add_keys(origin: SourceText, host: &FlinkHost) -> Result<SourceText, Diagnostic> {
     let find = |path: &str| origin.document().and_then(|tree| tree.find(path));
     let Some(jar) = find("topology.jar").filter(|_| !origin.has_keys_of_jar()) else {
         return Ok(origin);
@@ -52,7 +51,7 @@ pub(crate) fn add_keys(origin: SourceText, registry: &Registry) -> Result<Source
     let locate = |mistake| origin.locate_error(mistake);
     let jar = JarSettings::read(jar).map_err(locate)?;
     let operations = find("operation").map(Vec::<OperationSpec>::read).transpose();
-    let jobs = jar.load_all(&operations.map_err(locate)?.unwrap_or_default(), &origin, registry)?;
+    let jobs = load_all(&jar, &operations.map_err(locate)?.unwrap_or_default(), &origin, host)?;
     let graphs = Vec::from_iter(jobs.iter().map(|job| &job.graph));
     let implied = ImpliedKeys { origin: &origin, jar: &jar, graphs };
     let release = release_of(&jobs[0].flink);
@@ -65,7 +64,7 @@ pub(crate) fn add_keys(origin: SourceText, registry: &Registry) -> Result<Source
         keys.set("draw", implied.draws());
     }
     if origin.with_keys_of_jar(keys.clone())?.script().is_none() {
-        keys.set(stand_in::KEY, stand_in::script(text, &jobs[0].graph));
+        keys.set(STAND_IN_KEY, stand_in::script(text, &jobs[0].graph));
     }
     origin.with_keys_of_jar(keys)
 }
@@ -244,7 +243,7 @@ impl ImpliedKeys<'_> {
         }
         let chains = self.graphs[0].chains.iter().filter(|chain| chain.is_rescalable);
         let tasks = u32::from(chains.map(|chain| chain.parallelism).max()?);
-        let all = JarSettings::ALL_CHAINS;
+        let all = ALL_CHAINS;
         let rescale = |to: u32| {
             format!(
                 "label = 'to {to}'
@@ -259,10 +258,6 @@ impl ImpliedKeys<'_> {
         let one_of = [rescale(tasks + 1), down, rescale(tasks + 2)].map(|it| [none(), none(), it]);
         Some(draw_in_turn("rescale", one_of.as_flattened()))
     }
-}
-
-pub(crate) fn rate_for(records: u64) -> String {
-    format!("{}/min", records.clamp(1, MAX_RECORDS_IN_TIME) * 60 / INPUT_SECONDS)
 }
 
 fn topic_keys(records: u64, partitions: u64) -> TreeNode {

@@ -4,6 +4,7 @@
 
 #![allow(clippy::result_large_err, reason = "a doubt is returned once per run")]
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -12,18 +13,19 @@ use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::Operation;
-use stormglass_multilang::{DamageCause, SecondRun};
+use stormglass_multilang::{ChildJournal, DamageCause, SecondRun};
 use stormglass_runner::difference::{AnomalyCounts, RowDifference};
+use stormglass_scenarios::outcome::fates::{FateRule, Fates};
+use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows, VisibleChange};
+use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
+use stormglass_scenarios::run::host::EndedRun;
+use stormglass_scenarios::run::{Setup, component_name};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 
-use super::cluster::SimulatedCluster;
-use super::setup::Setup;
-use super::warnings::component_name;
-use crate::outcome::fates::{FateRule, Fates};
-use crate::outcome::rows::{RowRecording, SinkRows, VisibleChange};
-use crate::outcome::{Cause, RunOutcome, Unjudged, Why};
+use crate::Subprocesses;
+use crate::components::RunPrograms;
 
 /// The difference between two tables of a sink.
 #[derive(Debug, Default)]
@@ -89,6 +91,12 @@ fn run_without_faults(setup: &Setup, fork: Option<Fork>, outcome: &mut RunOutcom
     other
 }
 
+fn journal(outcome: &RunOutcome) -> &ChildJournal {
+    let own = outcome.children.own.as_deref().and_then(|own| (own as &dyn Any).downcast_ref());
+    let Subprocesses(journal) = own.expect("this host has started the run");
+    journal
+}
+
 /// Checks that the children repeat their answers.
 fn verify(
     setup: &Setup,
@@ -96,7 +104,7 @@ fn verify(
     extent: impl Fn(&Component) -> SecondRun,
 ) -> Result<(), Unjudged> {
     for component in setup.topology.externals().filter(|_| !setup.record.trusts_children) {
-        if let Err(why) = outcome.children.verify(component, extent(component)) {
+        if let Err(why) = journal(outcome).verify(component, extent(component)) {
             let why = Why::NotRepeatable { component: component.id, why: UserText(why) };
             return Err(Unjudged::new(Cause::Undecided, why));
         }
@@ -105,16 +113,19 @@ fn verify(
 }
 
 /// Adds the checks, findings and warnings of programs to an outcome.
-pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
-    let setup = &*cluster.setup;
-    setup.scenario.origin.python_files().for_each(|file| outcome.children.add_calls(file));
-    setup.topic.iter().for_each(|topic| outcome.children.add_run(&topic.children));
+pub(crate) fn judge(run: &EndedRun<'_>, outcome: &mut RunOutcome) {
+    let setup = run.setup();
+    if let Some(programs) = setup.scenario.origin.host_state::<RunPrograms>() {
+        let mut calls = ChildJournal::default();
+        programs.files.values().for_each(|file| calls.add_calls(file));
+        outcome.children.others.push(Arc::new(Subprocesses(calls)));
+    }
     if setup.topology.externals().next().is_none() {
         return;
     }
     for component in setup.topology.externals() {
-        let defects = outcome.children.defects(component);
-        let notes = defects.into_iter().chain(outcome.children.unacked(component));
+        let defects = journal(outcome).defects(component);
+        let notes = defects.into_iter().chain(journal(outcome).unacked(component));
         outcome.warnings.extend(notes.map(|note| Warning::Program {
             component: component_name(component),
             note: UserText(note),
@@ -126,14 +137,13 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
         // The records only carry the tuples, and one record can carry several in turn.
         let records: u64 =
             spout.partitions.clone().map(|at| setup.log.partitions[usize::from(at)].len()).sum();
-        let (tuples, _) = outcome.children.taken(spout);
+        let (tuples, _) = journal(outcome).taken(spout);
         outcome.flow.records = outcome.flow.records.saturating_sub(records) + tuples;
         if is_disturbed || tuples != records {
             outcome.duplicates.outputs = 0;
         }
     }
-    let result =
-        if is_disturbed { judge_faults(cluster, outcome) } else { judge_calm(setup, outcome) };
+    let result = if is_disturbed { judge_faults(run, outcome) } else { judge_calm(setup, outcome) };
     outcome.findings.doubts.extend(result.err());
 }
 
@@ -164,13 +174,13 @@ fn violation(culprit: &Component, finding: Finding, at: Instant) -> Violation {
 }
 
 /// Judges a run with faults or rebalances by the same job without them.
-fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<(), Unjudged> {
-    let (setup, topology) = (&*cluster.setup, &cluster.setup.topology);
+fn judge_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), Unjudged> {
+    let (setup, topology) = (run.setup(), &run.setup().topology);
     let failure = outcome
         .program_failure()
         .map(|(component, error, output)| (component, error.clone(), output.clone()));
     let holds = outcome.findings.is_empty();
-    let is_complete = holds && cluster.world.watcher().checkers.is_complete();
+    let is_complete = holds && run.is_complete();
     let check = outcome.checks.len();
     let why = if holds && !is_complete { Skipped::Unfinished } else { Skipped::AlreadyDecided };
     outcome.checks.push(CheckFacts::new(CheckKind::SameRows, Err(why)));
@@ -193,7 +203,7 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
     }
     let first_fault = outcome.faults.iter().filter_map(|fault| fault.at).min();
     for spout in topology.spouts().filter(|spout| spout.is_external) {
-        let (tuples, last_taken) = fault_free.children.taken(spout);
+        let (tuples, last_taken) = journal(&fault_free).taken(spout);
         if first_fault.is_some_and(|fault| last_taken < fault) {
             outcome.warnings.push(Warning::SpoutRanDry { spout: component_name(spout), tuples });
         }
@@ -201,7 +211,7 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
     if !is_complete {
         return Ok(());
     }
-    let violations = compare_rows(cluster, &fault_free, outcome)?;
+    let violations = compare_rows(run, &fault_free, outcome)?;
     outcome.checks[check] = CheckFacts::new(CheckKind::SameRows, Ok(()));
     outcome.findings.violations.extend(violations);
     Ok(())
@@ -210,18 +220,18 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
 /// Compares the rows of each sink with those of the run without faults. Damage that other delays
 /// alone cause leaves the run not judged.
 fn compare_rows(
-    cluster: &SimulatedCluster,
+    run: &EndedRun<'_>,
     fault_free: &RunOutcome,
     outcome: &mut RunOutcome,
 ) -> Result<Vec<Violation>, Unjudged> {
-    let setup = &*cluster.setup;
+    let setup = run.setup();
     let Setup { scenario, topology, .. } = setup;
     let fails = |fates: &mut Fates, sink: &str, counts, cause| {
         let guarantee = Some(scenario.guarantee);
         !fates.judge_rows(&scenario.allow_hazards, sink, guarantee, counts, cause).is_empty()
     };
     let (mut violations, mut other_delays, mut all_repeated) = (Vec::new(), None, 0);
-    for (index, (found, expected)) in cluster.rows().iter().zip(&fault_free.rows).enumerate() {
+    for (index, (found, expected)) in run.rows().iter().zip(&fault_free.rows).enumerate() {
         let damage = Damage::between(expected, found);
         let AnomalyCounts { missing: lost, changed, repeated, .. } = damage.counts;
         if lost + changed + repeated == 0 {
@@ -229,7 +239,7 @@ fn compare_rows(
         }
         let sink = topology.find(&found.sink).expect("rows belong to sinks");
         let emitter = topology.component(sink.inputs[0].from);
-        let (culprit, cause) = find_cause(cluster, sink, &damage, outcome, fault_free).unzip();
+        let (culprit, cause) = find_cause(run, sink, &damage, outcome, fault_free).unzip();
         all_repeated += repeated;
         let detail = cause.as_ref().map(ToString::to_string);
         if !fails(&mut outcome.fates, &sink.name, damage.counts, detail) {
@@ -266,18 +276,21 @@ fn compare_rows(
 
 /// Returns the program that has damaged the rows of a sink, and how.
 fn find_cause<'a>(
-    cluster: &'a SimulatedCluster,
+    run: &'a EndedRun<'_>,
     sink: &'a Component,
     damage: &Damage,
     outcome: &mut RunOutcome,
     fault_free: &RunOutcome,
 ) -> Option<(&'a Component, UserText)> {
-    let upstream = Vec::from_iter(cluster.world.watcher().checkers.dataflow.upstream(sink));
-    let children = &mut outcome.children;
+    let upstream = run.upstream(sink);
     let DamageCause { component, text } = if damage.counts.missing + damage.counts.changed > 0 {
-        children.cause_of_loss(&fault_free.children, &upstream, &damage.missing_rows)?
+        // The search adds the answers of its trials.
+        let mut children = journal(outcome).clone();
+        let cause = children.cause_of_loss(journal(fault_free), &upstream, &damage.missing_rows);
+        outcome.children.own = Some(Arc::new(Subprocesses(children)));
+        cause?
     } else {
-        children.cause_of_repeats(&upstream)?
+        journal(outcome).cause_of_repeats(&upstream)?
     };
     Some((component, UserText(text)))
 }

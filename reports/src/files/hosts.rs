@@ -1,0 +1,59 @@
+//! The list of hosts, and their settings in a [`Registry`].
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use stormglass_flink_jobs::FlinkHost;
+use stormglass_multilang::Programs;
+use stormglass_multilang_jobs::MultilangHost;
+use stormglass_scenarios::run::host::register;
+use stormglass_topologies::Registry;
+
+/// Lets a registry run Flink jobs and multilang components. The command line and the test API add
+/// these hosts themselves.
+pub trait Hosts: Sized {
+    /// Adds the hosts, and sets whether they may start programs.
+    #[must_use]
+    fn with_programs(self, programs: Programs) -> Self;
+
+    /// Adds the hosts. They refuse to start programs, unless these were allowed before.
+    #[must_use]
+    fn with_hosts(self) -> Self {
+        let programs = self.programs().clone();
+        self.with_programs(programs)
+    }
+
+    /// Sets the folder of the Flink on which jars run.
+    #[must_use]
+    fn with_flink(self, folder: PathBuf) -> Self;
+
+    fn programs(&self) -> &Programs;
+
+    fn flink_host(&self) -> &FlinkHost;
+
+    fn flink(&self) -> Option<&Path> {
+        self.flink_host().folder.as_deref()
+    }
+}
+
+impl Hosts for Registry {
+    fn with_programs(self, programs: Programs) -> Self {
+        let is_allowed = matches!(programs, Programs::Allowed(_));
+        let flink = FlinkHost { is_allowed, ..self.flink_host().clone() };
+        register(register(self, flink), MultilangHost(programs))
+    }
+
+    fn with_flink(self, folder: PathBuf) -> Self {
+        let flink = FlinkHost { folder: Some(folder), ..self.flink_host().clone() };
+        register(self, flink)
+    }
+
+    fn programs(&self) -> &Programs {
+        self.hosts::<Arc<MultilangHost>>().next().map_or(&Programs::Refused, |host| &host.0)
+    }
+
+    fn flink_host(&self) -> &FlinkHost {
+        static REFUSING: FlinkHost = FlinkHost { is_allowed: false, folder: None };
+        self.hosts::<Arc<FlinkHost>>().next().map_or(&REFUSING, |host| host)
+    }
+}

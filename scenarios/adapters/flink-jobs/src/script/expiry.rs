@@ -1,0 +1,110 @@
+//! A script with times to live that no run reaches, which the SQL oracle compares with.
+
+use std::sync::Arc;
+
+use stormglass_flink_host::job::LoadedJob;
+use stormglass_flink_rules::options::table::STATE_TTL;
+use stormglass_reference_sql::run_oracle::on_flink::HostedEngine;
+use stormglass_reference_sql::schedule::{Schedule, ScheduleResult};
+use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::parse_duration;
+use stormglass_sql_syntax::{Definition, Statement, parse, with_option_values};
+
+/// A time to live that no run reaches.
+const LASTING: &str = "3650 d";
+const EMIT_STRATEGY: &str = "scan.watermark.emit.strategy";
+
+#[derive(Debug)]
+pub(super) struct FlinkEngine(pub(super) Arc<LoadedJob>);
+
+impl HostedEngine for FlinkEngine {
+    fn version(&self) -> &str {
+        &self.0.flink.version
+    }
+
+    fn can_suspend_expiry(&self) -> Result<bool, String> {
+        let lasting = load_lasting(&self.0, None)?;
+        let [ours, theirs] = [&self.0, &lasting].map(|job| {
+            Vec::from_iter(job.graph.chains.iter().map(|chain| (&chain.name, &chain.inputs)))
+        });
+        Ok(ours == theirs)
+    }
+
+    fn run(&self, job: &Job, schedule: &Schedule) -> Result<ScheduleResult, String> {
+        // A schedule decides only on periodic watermarks.
+        let lasting = load_lasting(&self.0, Some("on-periodic"))?;
+        super::run_on_flink(schedule, job, &lasting).map_err(|failure| failure.to_string())
+    }
+}
+
+/// Loads the job with times to live that no run reaches, and with `emit_strategy` in place of
+/// the strategies of its watermarks.
+pub(crate) fn load_lasting(
+    job: &LoadedJob,
+    emit_strategy: Option<&str>,
+) -> Result<Arc<LoadedJob>, String> {
+    let mut spec = job.spec.clone();
+    if let Some(value) = spec.options.get_mut(STATE_TTL)
+        && expires(value)
+    {
+        *value = LASTING.into();
+    }
+    let script = spec.script.as_mut().expect("the job is a script");
+    script.text = lasting_script(&script.text, emit_strategy);
+    LoadedJob::load(Arc::clone(&job.flink), spec, job.timeout)
+        .map_err(|failure| failure.to_string())
+}
+
+fn expires(ttl: &str) -> bool {
+    parse_duration(ttl).is_some_and(|ttl| !ttl.is_zero())
+}
+
+/// Changes the options in the script itself, because they take precedence over those of the job.
+fn lasting_script(text: &str, emit_strategy: Option<&str>) -> String {
+    let (mut ttls, mut table_options) = (Vec::new(), Vec::new());
+    for parsed in parse(text, None, &[]) {
+        match parsed.statement {
+            Ok(Statement::Set(set)) if set.key == STATE_TTL => ttls.push(set),
+            Ok(
+                Statement::Create(.., Definition::Table { table, .. })
+                | Statement::Alter(.., table),
+            ) => table_options.extend(table.options),
+            _ => {}
+        }
+        for hint in parsed.hints {
+            match (hint.name.as_str(), hint.options) {
+                ("STATE_TTL", Ok(options)) => ttls.extend(options),
+                ("OPTIONS", Ok(options)) => table_options.extend(options),
+                _ => {}
+            }
+        }
+    }
+    ttls.retain(|ttl| expires(&ttl.value));
+    let mut changes = Vec::from_iter(ttls.into_iter().map(|ttl| (ttl, LASTING)));
+    for option in table_options {
+        if let Some(strategy) = emit_strategy
+            && option.key == EMIT_STRATEGY
+        {
+            changes.push((option, strategy));
+        }
+    }
+    with_option_values(text, changes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_values_of_options_change() {
+        let script = |ttl: &str, unquoted_ttl: &str, strategy: &str| {
+            format!(
+                "SET '{STATE_TTL}' = /* 1 h */ '{ttl}'; SET {STATE_TTL} = {unquoted_ttl};
+             CREATE TABLE t (k STRING, f AS own(k)) WITH ('{EMIT_STRATEGY}' = '{strategy}');
+             SELECT /*+ STATE_TTL('t' = '{ttl}', 'u' = '0') */ 'on-event', '1 h' FROM t"
+            )
+        };
+        let changed = lasting_script(&script("1 h", "2 h", "on-event"), Some("on-periodic"));
+        assert_eq!(changed, script(LASTING, &format!("'{LASTING}'"), "on-periodic"));
+    }
+}

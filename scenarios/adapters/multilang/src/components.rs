@@ -1,0 +1,188 @@
+//! The subprocesses of a scenario, and the permission to start them.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde_json::{Value as Json, json};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_format::problem::{Diagnostic, InvalidValue, invalid};
+use stormglass_format::scenario::{ComponentSpec, Scenario, folder_of};
+use stormglass_format::storm_topology::components::{TICKS, json_table};
+use stormglass_multilang::{
+    ChildProgram, Programs, PythonFile, Secrets, ShellBolt, ShellSpec, ShellSpout, StormJob,
+};
+use stormglass_sim::time::Span;
+use stormglass_sql_formats::function_calls::JsonFunctions;
+use stormglass_sql_plan::Script;
+use stormglass_topologies::Registry;
+
+const KRYO: &str = "topology.kryo.register";
+/// The settings of Storm, among the defaults below, that a component may override.
+const PER_COMPONENT: [&str; 3] = [TICKS, "topology.max.spout.pending", "topology.debug"];
+
+/// The source of the answers in one run, and the files of its SQL functions by name.
+pub(crate) struct RunPrograms {
+    programs: Programs,
+    seed: u64,
+    pub(crate) files: BTreeMap<String, Arc<PythonFile>>,
+}
+
+#[derive(Debug)]
+struct PythonCode(Arc<PythonFile>);
+
+impl JsonFunctions for PythonCode {
+    fn call(&self, name: &str, arguments: &str) -> Result<String, String> {
+        self.0.call(name, arguments)
+    }
+}
+
+fn program(
+    scenario: &Scenario,
+    command: Vec<String>,
+    env: BTreeMap<String, String>,
+    folder: &str,
+) -> ChildProgram {
+    let run = scenario.origin.host_state::<RunPrograms>();
+    let (programs, seed) = run.map(|run| (run.programs.clone(), run.seed)).unwrap_or_default();
+    let folder = folder_of(scenario.origin.source()).join(folder);
+    ChildProgram {
+        command,
+        env,
+        folder,
+        timeout: scenario.topology.storm.timeout,
+        seed,
+        programs,
+        secrets: scenario.origin.secrets(),
+    }
+}
+
+fn component_program(scenario: &Scenario, spec: &ComponentSpec) -> ChildProgram {
+    program(scenario, spec.command.clone(), spec.env.clone(), &scenario.topology.storm.folder)
+}
+
+/// Returns the scenario of one run, whose children get their answers from `programs`.
+///
+/// # Errors
+/// If it has programs, and these are refused. The error lists them.
+pub(crate) fn with_programs(
+    mut scenario: Scenario,
+    programs: &Programs,
+    seed: u64,
+) -> Result<Scenario, Diagnostic> {
+    let python = |file: &String| {
+        program(&scenario, vec![PythonFile::INTERPRETER.into(), file.clone()], BTreeMap::new(), "")
+    };
+    let files = scenario.topology.functions.values().map(|function| &function.file);
+    let files = BTreeMap::from_iter(files.map(|file| (file.clone(), python(file))));
+    let shells = scenario.topology.components.values().filter(|spec| spec.kind.is_program());
+    let all = shells.map(|spec| component_program(&scenario, spec)).chain(files.values().cloned());
+    let all = Vec::from_iter(all);
+    let commands: BTreeSet<String> = all.iter().map(|program| format!("\n{program}")).collect();
+    if let Programs::Refused = programs {
+        let commands = String::from_iter(commands);
+        let mut help = format!("add --allow-programs if you trust these commands:{commands}");
+        if Secrets::names_in(&commands).next().is_some() {
+            help += "\nstand-ins hide parts of them: read these in the file";
+        }
+        let problem = Diagnostic::new(scenario.origin.source(), "this job would start programs");
+        return Err(problem.help(help));
+    }
+    let programs = programs.for_job(&all);
+    let open = |program| {
+        Arc::new(PythonFile::new(ChildProgram { programs: programs.clone(), seed, ..program }))
+    };
+    let files = files.into_iter().map(|(name, program)| (name, open(program))).collect();
+    let run = Arc::new(RunPrograms { programs, seed, files });
+    let code = |file: &str| Some(Box::new(PythonCode(Arc::clone(run.files.get(file)?))) as _);
+    scenario.origin = scenario.origin.with_host_state(run.clone(), &code)?;
+    Ok(scenario)
+}
+
+/// Returns the defaults of Storm that children commonly read.
+fn storm_defaults(scenario: &Scenario) -> Json {
+    json!({
+        "storm.id": format!("{}-1-0", scenario.topology.name),
+        "storm.cluster.mode": "distributed",
+        "topology.name": scenario.topology.name,
+        "topology.workers": scenario.cluster.workers,
+        "topology.acker.executors": null,
+        "topology.debug": false,
+        "topology.enable.message.timeouts": true,
+        "topology.max.spout.pending": null,
+        "topology.message.timeout.secs": scenario.acking.message_timeout.as_secs_f64() as u64,
+        "topology.shellbolt.max.pending": 100,
+        TICKS: null,
+    })
+}
+
+/// Returns the facts that the programs share, if they are added to `builder`.
+pub fn storm_job(scenario: &Scenario, builder: &TopologyBuilder) -> StormJob {
+    let storm = &scenario.topology.storm;
+    let mut conf = storm_defaults(scenario).as_object().cloned().unwrap_or_default();
+    conf.extend(json_table(&storm.conf.0));
+    if let Some(Json::Array(classes)) = conf.get(KRYO) {
+        // Storm turns the list into a map from classes to their serializers.
+        let entries = |json: &Json| {
+            json.as_object().cloned().unwrap_or_else(|| {
+                json.as_str().map(|class| (class.into(), Json::Null)).into_iter().collect()
+            })
+        };
+        conf.insert(KRYO.into(), classes.iter().flat_map(entries).collect());
+    }
+    let hidden_sinks = scenario.result_sinks(builder).into_iter().map(|[name, ..]| name).collect();
+    StormJob { conf, hidden_sinks, is_strict: storm.strict }
+}
+
+fn shell_spec(
+    scenario: &Scenario,
+    name: &str,
+    builder: &TopologyBuilder,
+    job: &Arc<StormJob>,
+) -> Result<ShellSpec, InvalidValue> {
+    let (spec, defaults) = (&scenario.topology.components[name], storm_defaults(scenario));
+    let mut conf = json_table(&spec.conf.0);
+    conf.retain(|key, _| {
+        PER_COMPONENT.contains(&key.as_str())
+            || defaults.get(key).is_none() && key != "topology.subprocess.timeout.secs"
+    });
+    let tick = match conf.get(TICKS).unwrap_or(&job.conf[TICKS]) {
+        Json::Null => None,
+        period if let Some(seconds @ ..=86_400) = period.as_u64() => {
+            Some(Span::secs(seconds)).filter(|_| seconds > 0)
+        }
+        other => {
+            let message = format!("{TICKS} is {other}");
+            let help = "write whole seconds, up to a day";
+            return invalid(format!("topology.components.{name}.conf"), message, help);
+        }
+    };
+    let direct =
+        scenario.read_streams(builder, name).into_iter().filter(|(_, is_direct)| *is_direct);
+    Ok(ShellSpec {
+        program: Arc::new(component_program(scenario, spec)),
+        streams: spec.declared_streams(),
+        direct_streams: direct.map(|(stream, _)| stream).collect(),
+        conf,
+        tick,
+        idle_calls: scenario.topology.storm.idle_calls,
+        job: Arc::clone(job),
+    })
+}
+
+pub(crate) fn build(
+    scenario: &Scenario,
+    registry: &Registry,
+    loaded: Option<&Script>,
+) -> Result<TopologyBuilder, Diagnostic> {
+    let job = OnceCell::new();
+    scenario.builder_with(registry, loaded, &|builder, name| {
+        let job = job.get_or_init(|| Arc::new(storm_job(scenario, builder)));
+        let shell = shell_spec(scenario, name, builder, job)?;
+        let spec = &scenario.topology.components[name];
+        Ok(match spec.kind.is_spout() {
+            true => builder.spout(name, ShellSpout::new(shell), spec.tasks),
+            false => builder.bolt(name, ShellBolt::new(shell), spec.tasks),
+        })
+    })
+}

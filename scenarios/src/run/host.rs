@@ -1,0 +1,144 @@
+//! The interface through which code outside the simulator takes part in a run.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use stormglass_api::component::hosted::HostedCall;
+use stormglass_api::ids::CheckpointId;
+use stormglass_api::topology::{Component, Topology};
+use stormglass_format::host::JobLoader;
+use stormglass_sim::watch::Stamp;
+use stormglass_topologies::Registry;
+
+use super::cluster::SimulatedCluster;
+use super::savepoint::{Savepoint, start_effects};
+use super::setup::Setup;
+use crate::outcome::fates::Fate;
+use crate::outcome::journal::Journal;
+use crate::outcome::rows::SinkRows;
+use crate::outcome::{RunOutcome, UpgradedState, Why};
+
+/// Executes a part of a job outside the simulator, in lock step with its tasks.
+pub trait Host: JobLoader + Debug {
+    /// Returns the host's state for one deployment. It continues that in `setup.savepoint`, if any.
+    fn start(&self, setup: &Setup) -> Box<dyn HostRun>;
+
+    /// Describes the operators of a topology, if the host has defined them.
+    fn describe(&self, _: &Topology) -> Option<HostedOperators> {
+        None
+    }
+}
+
+/// Adds a host. It takes the place of an earlier one for the same jobs.
+pub fn register<H: Host + 'static>(registry: Registry, host: H) -> Registry {
+    let host = Arc::new(host);
+    registry
+        .with_host::<Arc<dyn JobLoader>>(host.clone())
+        .with_host::<Arc<dyn Host>>(host.clone())
+        .with_host(host)
+}
+
+/// The state of a host in one deployment. A copy continues independently.
+pub trait HostRun: Debug + Send + Sync {
+    fn boxed_clone(&self) -> Box<dyn HostRun>;
+
+    /// Receives a detail that a task reports. Returns whether it was meant for the host.
+    fn on_detail(&mut self, _: Stamp, _: &dyn Any) -> bool {
+        false
+    }
+
+    /// Sets the answer to the call of a hosted bolt. Returns a failure that no restart can fix.
+    fn on_call(&mut self, _: Stamp, _: &mut HostedCall) -> Option<String> {
+        None
+    }
+
+    /// Returns the number of tuples that hosted spouts have emitted.
+    fn progress(&self) -> u64 {
+        0
+    }
+
+    /// Returns the state that a later deployment finds in [`Savepoint::host_state`].
+    fn save(&self, _: CheckpointId) -> Option<Arc<dyn Any + Send + Sync>> {
+        None
+    }
+
+    /// Returns the effect of an upgrade on each state, or `None` if the engine's rules apply.
+    ///
+    /// # Errors
+    /// If the states cannot be matched.
+    fn match_states(
+        &self,
+        _: &Savepoint,
+        _new: &Topology,
+        _ignores_unclaimed: bool,
+    ) -> Result<Option<Vec<UpgradedState>>, Why> {
+        Ok(None)
+    }
+
+    /// Returns the rows that a real connector has written for a sink, as JSON.
+    fn table(&self, _sink: &str) -> Option<Vec<String>> {
+        None
+    }
+
+    fn journal(&self) -> Option<Arc<dyn Journal>> {
+        None
+    }
+
+    /// Adds the host's checks, findings and warnings. It may run the job again without faults.
+    fn check(&self, run: &mut EndedRun<'_>, outcome: &mut RunOutcome);
+}
+
+impl Clone for Box<dyn HostRun> {
+    fn clone(&self) -> Self {
+        self.boxed_clone()
+    }
+}
+
+/// Names of the hosted sources, operators and sinks that matter at a stop or a restart.
+#[derive(Debug, Default)]
+pub struct HostedOperators {
+    /// Sources that start at the latest or the committed offsets if they have no state.
+    pub with_moving_start: Vec<String>,
+    /// Operators that retry asynchronous calls.
+    pub retrying: Vec<String>,
+    /// Operators that compact files.
+    pub compacting: Vec<String>,
+    /// Sinks that show a row only when they commit it.
+    pub committing: Vec<String>,
+    /// Whether a source never ends in production.
+    pub is_endless: bool,
+}
+
+/// A run at its end, as its host sees it.
+pub struct EndedRun<'a> {
+    pub(super) cluster: &'a SimulatedCluster,
+    /// The late rows that hosted operators have dropped. The host adds them.
+    pub late_rows: Vec<Fate>,
+}
+
+impl<'a> EndedRun<'a> {
+    pub fn setup(&self) -> &'a Setup {
+        &self.cluster.setup
+    }
+
+    /// Whether the job has processed all its input.
+    pub fn is_complete(&self) -> bool {
+        self.cluster.world.watcher().checkers.is_complete()
+    }
+
+    pub fn rows(&self) -> Vec<SinkRows> {
+        self.cluster.rows()
+    }
+
+    pub fn upstream(&self, sink: &'a Component) -> Vec<&'a Component> {
+        self.cluster.world.watcher().checkers.dataflow.upstream(sink).collect()
+    }
+
+    /// Adds the effects that follow from the ways in which an upgrade has stopped and started.
+    pub fn add_start_effects(&self, states: &mut Vec<UpgradedState>) {
+        if let Some(old) = self.setup().old_run() {
+            start_effects::add_to(states, &old.effects);
+        }
+    }
+}
