@@ -93,7 +93,7 @@ pub(super) fn compare_texts(
     Ok(differs)
 }
 
-/// Adds the removed and the added lines in order, with `context` unchanged lines around each change.
+/// Adds the removed and added lines in order, with `context` unchanged lines around each change.
 fn add_unified_diff(old: &[&str], new: &[&str], context: usize, part: &mut PagePart) {
     let operations = similar::capture_diff_slices(Algorithm::Myers, old, new);
     for operation in similar::group_diff_ops(operations, context).concat() {
