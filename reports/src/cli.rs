@@ -4,20 +4,18 @@ use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::rc::Rc;
 
-use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Override;
-pub use stormglass_harness::campaign::args::MergeArgs;
+use stormglass_harness::command::kinds::{Kinds, needs_cluster};
+use stormglass_harness::command::options::{GlobalOptions, Options};
+use stormglass_harness::command::{JobCommand, print_usage, project_file};
+use stormglass_harness::exit::CommandError;
 use stormglass_harness::help::heading;
-pub use stormglass_harness::shrink::ShrinkArgs;
 pub(crate) use stormglass_harness::values;
-use stormglass_multilang::Programs;
 use stormglass_topologies::Registry;
 
-pub use crate::command::campaign::CampaignArgs;
-pub use crate::command::explain::ExplainArgs;
-pub use crate::command::fault_plan::FaultPlanArgs;
 pub use crate::command::flink::check::CheckArgs;
 pub use crate::command::flink::import::{ImportArgs, ImportCommand};
 pub use crate::command::flink::review::ReviewArgs;
@@ -26,26 +24,23 @@ pub use crate::command::flink::upgrade::UpgradeArgs;
 pub use crate::command::list::ListArgs;
 pub use crate::command::new::NewArgs;
 use crate::command::panics;
-pub use crate::command::pin::PinArgs;
 pub use crate::command::query_state::QueryStateArgs;
-pub use crate::command::replay::ReplayArgs;
 pub use crate::command::result::{CommandResult, Error, ExitStatus};
-pub use crate::command::run::RunArgs;
 pub use crate::command::studies::advise::{AdviseArgs, JobNumbers};
 pub use crate::command::studies::calibrate::CalibrateArgs;
 pub use crate::command::studies::compare::CompareArgs;
 pub use crate::command::studies::plot::PlotArgs;
+use crate::command::studies::sweep;
 pub use crate::command::studies::sweep::SweepArgs;
-use crate::files::hosts::Hosts;
-use crate::files::{Inventory, JobKind};
+use crate::files::project::{Checkout, KEYS};
+use crate::kinds::classify::Classifier;
 use crate::stderr::note;
-use crate::{command, page, shell};
+use crate::{command, kinds, page, shell};
 
 mod help;
 pub(crate) mod jar;
 mod manual;
 pub(crate) mod program;
-mod program_commands;
 pub(crate) mod project;
 mod rerun;
 pub(crate) mod script;
@@ -72,15 +67,8 @@ pub struct Cli {
     /// The subcommand to run.
     #[command(subcommand)]
     pub command: CliCommand,
-    /// Print the full report
-    #[arg(short, long, global = true, help_heading = heading::GENERAL)]
-    pub verbose: bool,
-    /// Show no progress
-    #[arg(short, long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
-    pub quiet: bool,
-    /// Let a scenario or a case start the programs that it names
-    #[arg(long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
-    pub allow_programs: bool,
+    #[command(flatten)]
+    pub global: GlobalOptions,
     /// Run scripts and jars on the Flink in this folder
     ///
     /// `auto` takes FLINK_HOME, or the Flink of PyFlink, as a jar does by default. Without the
@@ -93,11 +81,8 @@ pub struct Cli {
 /// The subcommands. Each has its group and its examples in [`HELP`].
 #[derive(Clone, Debug, Subcommand)]
 pub enum CliCommand {
-    /// Run a SQL script, jar or scenario under faults, and check it
-    ///
-    /// The job runs once, on a simulated cluster. No real broker or database is contacted. The
-    /// first line of the report is the verdict. The same seed gives the same run on any machine.
-    Run(RunArgs),
+    #[command(flatten)]
+    Job(JobCommand),
     /// Find inputs for which a Flink SQL script gives wrong rows
     ///
     /// A hazard is a way in which Flink, by design and without an error, gives other rows than the
@@ -117,15 +102,6 @@ pub enum CliCommand {
     /// change can break the job, its state or its readers, or adds a hazard. Changed rows alone do
     /// not fail it. An edit whose effect no row shows is not judged.
     Review(ReviewArgs),
-    /// Run a job with many seeds, and save each kind of failure
-    ///
-    /// A run holds if all invariants hold. It is broken if an invariant is broken or a threshold of
-    /// the scenario is missed; it is then shrunk, explained and saved as a case file. A hazard of a
-    /// SQL script counts as broken. A run is not judged if no fault took effect, if more was lost
-    /// than a cluster must survive, or if the checkers could not decide.
-    ///
-    /// Ctrl-C ends a campaign with the results so far; a second one ends it at once.
-    Campaign(CampaignArgs),
     /// List what a Flink jar needs, and write a scenario for it
     ///
     /// Trial runs find the sources and sinks that need a stand-in, and sample records that the job
@@ -133,18 +109,6 @@ pub enum CliCommand {
     Survey(SurveyArgs),
     /// Create a project with tests: SQL, Java, Python or Rust
     New(NewArgs),
-    /// Show the causes of a failure, or follow a record or a key
-    Explain(ExplainArgs),
-    /// Run a saved case again, and check that it ends the same
-    ///
-    /// A case file records one run. `run` and `campaign` save one for a failure, and print its
-    /// path. With the same build, the result is the same to the byte. A case of another build
-    /// is still broken if its invariant breaks.
-    Replay(ReplayArgs),
-    /// Reduce a case to the smallest run with the same failure
-    Shrink(ShrinkArgs),
-    /// Keep a failing case as a regression test
-    Pin(PinArgs),
     /// Write a scenario for a job that runs on a real cluster
     #[command(subcommand)]
     Import(ImportCommand),
@@ -187,12 +151,8 @@ pub enum CliCommand {
     /// The whole run is judged, also with `--at`. If the job fails, standard error says why, and
     /// the exit code is that of `run`.
     QueryState(QueryStateArgs),
-    /// Show the faults that a seed would inject, without running
-    FaultPlan(FaultPlanArgs),
     /// Show which faults a cluster must tolerate
     FaultBudget,
-    /// Merge the results of a campaign or sweep that ran in shards
-    Merge(MergeArgs),
     /// Print the JSON schema of scenario files, for editors
     Schema {
         /// Print the schema of the observations that `--export jsonl=FILE` writes
@@ -210,16 +170,33 @@ pub enum CliCommand {
 
 /// Returns the whole command line of a program with this name, to generate documents from it.
 pub fn definition(name: &str) -> Command {
-    let root = Cli::command().bin_name(name).display_name(name).disable_help_subcommand(true);
+    let kinds = kinds::all(&Registry::default(), &Rc::default());
+    let root = kinds
+        .add_options(Cli::command())
+        .bin_name(name)
+        .display_name(name)
+        .disable_help_subcommand(true);
     let mut root = HELP.apply(root, name).term_width(page::WIDTH);
     root.build();
     root
 }
 
-fn parse(arguments: impl Iterator<Item = OsString>) -> Result<(Cli, ArgMatches), clap::Error> {
-    let root = HELP.apply(Cli::command(), &shell::program());
-    let matches = root.try_get_matches_from(arguments)?;
-    Ok((Cli::from_arg_matches(&matches)?, matches))
+/// Parses a command line, and adds the keys of its project file.
+fn parse(kinds: &Kinds, arguments: Vec<OsString>) -> Result<Options, CommandError> {
+    let root = HELP.apply(kinds.add_options(Cli::command()), &shell::program());
+    let mut options = Options::parse(&root, arguments)?;
+    // A review reads two versions of the file.
+    if options.command != "review" {
+        options = project_file::expand(options, &root, &KEYS)?;
+    }
+    if let Some(file) = options.file.as_ref().filter(|_| !options.is_given("allow_programs")) {
+        let folder = file.parent().unwrap_or(file);
+        for path in &options.file_paths {
+            let help = "copy it there, name it on the command line, or add --allow-programs";
+            Checkout::default().confine(folder, path).map_err(|problem| problem.help(help))?;
+        }
+    }
+    secrets::hide(options, &root)
 }
 
 /// Runs the program with the arguments of the process, which should exit afterwards.
@@ -262,60 +239,59 @@ fn parse_and_run(
     arguments: impl Iterator<Item = OsString>,
     ends_process: bool,
 ) -> ExitStatus {
-    let arguments = Vec::from_iter(arguments);
-    let parsed = parse(arguments.iter().cloned()).and_then(|(cli, matches)| {
-        match secrets::hide_variables(&arguments, &matches) {
-            Some(hidden) => parse(hidden.into_iter()),
-            None => Ok((cli, matches)),
-        }
-    });
-    let (mut cli, matches) = match parsed {
-        Ok(parsed) => parsed,
+    match execute_line(registry, arguments.collect(), ends_process) {
+        Ok(result) => result.print(),
         Err(error) => {
-            // A request for help is not an error, and neither is a closed pipe.
-            let _ = error.print();
-            return if error.use_stderr() { ExitStatus::Usage } else { ExitStatus::Holds };
-        }
-    };
-    if let CliCommand::Run(args) = &mut cli.command {
-        args.ends_process = ends_process;
-    }
-    if cli.verbose {
-        page::set_verbose();
-    }
-    if cli.quiet {
-        command::progress::set_quiet();
-    }
-    let mut registry = registry.clone().with_hosts();
-    if cli.allow_programs {
-        registry = registry.with_programs(Programs::allowed());
-    }
-    if let Some(folder) = &cli.flink {
-        registry = registry.with_flink(folder.clone());
-    }
-    let of_program = program_commands::execute(&cli, Cli::command(), &matches);
-    match of_program.unwrap_or_else(|| execute(&cli.command, &registry)) {
-        Ok(mut result) => {
-            result.text.extend(footer(&cli.command, &matches, result.exit));
-            result.print()
-        }
-        Err(Error { problem, exit }) => {
+            if let Some(usage) = error.cause.downcast_ref() {
+                return print_usage(usage);
+            }
+            let Error { problem, exit } = error.into();
             note!("{}", format_error(&problem));
             exit
         }
     }
 }
 
+/// Runs a command without printing its result. The first argument is the program's name.
+///
+/// # Errors
+/// If the arguments or an input file are invalid, or an output cannot be written.
+pub fn execute(
+    arguments: impl IntoIterator<Item: Into<OsString>>,
+    registry: &Registry,
+) -> Result<CommandResult, Error> {
+    Ok(execute_line(registry, arguments.into_iter().map(Into::into).collect(), false)?)
+}
+
+fn execute_line(
+    registry: &Registry,
+    arguments: Vec<OsString>,
+    ends_process: bool,
+) -> Result<CommandResult, CommandError> {
+    let classifier = Rc::default();
+    let kinds = kinds::all(registry, &classifier);
+    let options = Options { ends_process, ..parse(&kinds, arguments)? };
+    let Cli { mut command, global, .. } = Cli::from_arg_matches(&options.all_matches)?;
+    global.apply();
+    let mut registry = script::configured(registry, &options);
+    resolve_jobs(&mut command, &mut registry, &kinds, &classifier, &options)?;
+    let mut result = dispatch(&command, &registry, &kinds, &options)?;
+    result.text.extend(footer(&command, &options, result.exit));
+    // Panics of the engine or of user code are verdicts, and reported as such.
+    let _ = panics::take_last();
+    Ok(result)
+}
+
 /// Returns the end of a report that names no command to replay it by itself.
-fn footer(command: &CliCommand, matches: &ArgMatches, exit: ExitStatus) -> Option<String> {
-    use CliCommand::{Advise, Calibrate, Campaign, Check, Compare, Plot, Review, Upgrade};
+fn footer(command: &CliCommand, options: &Options, exit: ExitStatus) -> Option<String> {
+    use CliCommand::{Advise, Calibrate, Check, Compare, Job, Plot, Review, Upgrade};
     let gap = match command {
         Check(_) | Plot(_) | Review(_) | Upgrade(_) => "",
         Advise(_) | Calibrate(_) | Compare(_) => "\n",
-        Campaign(_) if exit != ExitStatus::Broken => "\n",
+        Job(JobCommand::Campaign(_)) if exit != ExitStatus::Broken => "\n",
         _ => return None,
     };
-    let rerun = rerun::command(Cli::command(), matches)?;
+    let rerun = rerun::command(options)?;
     let terminal = page::Terminal::of_stdout();
     let lead = match terminal.is_verbose() {
         true => "\n".to_string(),
@@ -336,77 +312,75 @@ fn format_error(problem: &Diagnostic) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Returns the arguments for scripts, the named scenarios, and the settings of a command.
-fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &mut Vec<Override>)> {
-    match command {
-        CliCommand::Run(RunArgs { script, scenario, settings, .. })
-        | CliCommand::Explain(ExplainArgs { script, scenario, settings, .. })
-        | CliCommand::FaultPlan(FaultPlanArgs { script, scenario, settings, .. })
-        | CliCommand::Survey(SurveyArgs { script, scenario, settings })
-        | CliCommand::Plot(PlotArgs { script, scenario, settings, .. })
-        | CliCommand::Calibrate(CalibrateArgs { script, scenario, settings, .. })
-        | CliCommand::QueryState(QueryStateArgs { script, scenario, settings, .. }) => {
-            Some((script, std::slice::from_ref(scenario), settings))
+/// Prepares the jobs of a command that works only on the simulated cluster: refuses other kinds,
+/// and turns the arguments into settings.
+fn resolve_jobs(
+    command: &mut CliCommand,
+    registry: &mut Registry,
+    kinds: &Kinds,
+    classifier: &Classifier,
+    options: &Options,
+) -> Result<(), CommandError> {
+    let (names, settings) = match command {
+        CliCommand::Survey(SurveyArgs { scenario, settings, .. })
+        | CliCommand::Plot(PlotArgs { scenario, settings, .. })
+        | CliCommand::Calibrate(CalibrateArgs { scenario, settings, .. })
+        | CliCommand::QueryState(QueryStateArgs { scenario, settings, .. }) => {
+            (std::slice::from_ref(scenario), Some(settings))
         }
-        CliCommand::Campaign(CampaignArgs { script, scenarios, settings, .. })
-        | CliCommand::Compare(CompareArgs { script, scenarios, settings, .. }) => {
-            Some((script, scenarios, settings))
+        CliCommand::Compare(CompareArgs { scenarios, settings, .. }) => {
+            (&scenarios[..], Some(settings))
         }
-        CliCommand::Advise(AdviseArgs { script, scenario, settings, .. })
-        | CliCommand::Sweep(SweepArgs { script, scenario, settings, .. }) => {
-            Some((script, scenario.as_slice(), settings))
+        CliCommand::Advise(AdviseArgs { scenario, settings, .. })
+        | CliCommand::Sweep(SweepArgs { scenario, settings, .. }) => {
+            (scenario.as_slice(), Some(settings))
         }
-        _ => None,
+        CliCommand::Check(CheckArgs { file, more, script, .. }) => {
+            script.project.scripts.append(more);
+            (std::slice::from_ref(file), None)
+        }
+        _ => return Ok(()),
+    };
+    let script = ScriptArgs::of(options);
+    let (mut paths, unnamed) = (Vec::new(), [String::new()]);
+    for name in if names.is_empty() { &unnamed[..] } else { names } {
+        let (kind, path) = classifier.classify(name, options);
+        if !kind.runs_on_cluster() {
+            return Err(needs_cluster(&options.command, kind.noun()));
+        }
+        kinds.classify(name, options)?;
+        paths.push(path);
+    }
+    match settings {
+        // `check` makes its own settings.
+        None => script.allows_programs(&paths[0], &[], options).map(drop),
+        Some(settings) if names.is_empty() => {
+            settings.extend(script.project.settings());
+            Ok(script.add_settings(None, settings, registry)?)
+        }
+        Some(settings) => script.resolve(&paths, settings, registry, options),
     }
 }
 
-/// # Errors
-/// If the arguments or an input file are invalid, or an output cannot be written.
-pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
-    let mut command = command.clone();
-    let mut registry = registry.clone().with_hosts();
-    if let CliCommand::Run(RunArgs { more, script, .. })
-    | CliCommand::Check(CheckArgs { more, script, .. }) = &mut command
-    {
-        script.project.scripts.append(more);
-    }
-    if let Some((script, names, settings)) = job_arguments(&mut command) {
-        // A script names no program itself, so only the command line and its files can.
-        let has_functions = !script.functions.is_empty()
-            || settings.iter().any(|setting| setting.starts_with("topology.functions"));
-        let has_programs = has_functions || registry.flink().is_some();
-        let of_project = [settings.clone(), script.project.settings()].concat();
-        let may_start = |name: &String| match JobKind::of(name) {
-            JobKind::Flux { is_named: true } | JobKind::Jar => true,
-            _ => has_programs && Inventory::of(name, &of_project).is_only_sql,
-        };
-        if !names.is_empty() && names.iter().all(may_start) {
-            registry = registry.with_programs(Programs::allowed());
-        }
-        if let ([name], Some(_)) = (names, registry.flink()) {
-            settings.extend(crate::files::jar::with_real_connectors(name, &script.jar.class_path));
-        }
-        // Cases and run folders record these arguments as settings.
-        script.add_settings(names.first(), settings, &registry)?;
-    }
-    dispatch(&command, &registry)
-}
-
-fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
+fn dispatch(
+    command: &CliCommand,
+    registry: &Registry,
+    kinds: &Kinds,
+    options: &Options,
+) -> Result<CommandResult, Error> {
     match command {
-        CliCommand::Run(args) => command::run::run(args, registry),
+        CliCommand::Job(JobCommand::Merge(args)) if sweep::merge::is_sweep(args) => {
+            sweep::merge::merge(args)
+        }
+        CliCommand::Job(command @ JobCommand::Run(_)) => Ok(command
+            .execute(kinds, options)
+            .or_else(|error| kinds::cluster::explain_script(options).unwrap_or(Err(error)))?),
+        CliCommand::Job(command) => Ok(command.execute(kinds, options)?),
         CliCommand::Check(args) => command::flink::check::check(args, registry),
-        CliCommand::FaultPlan(args) => Ok(command::fault_plan::fault_plan(args, registry)?),
         CliCommand::QueryState(args) => Ok(command::query_state::query_state(args, registry)?),
         CliCommand::Upgrade(args) => Ok(command::flink::upgrade::upgrade(args, registry)?),
         CliCommand::Review(args) => command::flink::review::review(args, registry),
-        CliCommand::Replay(args) => command::replay::replay(args, registry),
-        CliCommand::Shrink(args) => command::shrink::shrink(args, registry),
-        CliCommand::Explain(args) => Ok(command::explain::explain(args, registry)?),
         CliCommand::Survey(args) => command::flink::survey::survey(args, registry),
-        CliCommand::Pin(args) => command::pin::pin(args, registry),
-        CliCommand::Campaign(args) => command::campaign::campaign(args, registry),
-        CliCommand::Merge(args) => command::campaign::merge(args, registry),
         CliCommand::Plot(args) => command::studies::plot::plot(args, registry),
         CliCommand::Sweep(args) => command::studies::sweep::sweep(args, registry),
         CliCommand::Compare(args) => command::studies::compare::compare(args, registry),

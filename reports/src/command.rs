@@ -1,22 +1,13 @@
-//! The subcommands, one module each. Each turns its arguments into text output.
+//! The subcommands of this program alone, one module each. Those that work for every kind of job
+//! are in [`stormglass_harness::command`].
 
 pub mod budget;
-pub mod campaign;
-pub mod explain;
-pub mod fault_plan;
 pub mod flink;
 pub mod list;
 pub mod new;
 pub(crate) mod panics;
-pub mod pin;
-#[cfg(feature = "kafka")]
-pub(crate) mod program;
 pub mod query_state;
-pub mod replay;
 pub mod result;
-pub mod run;
-pub mod shrink;
-mod snapshot;
 pub mod studies;
 
 use std::fmt::Display;
@@ -27,7 +18,8 @@ use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_harness::campaign::job_count;
-use stormglass_harness::output::{Unwritable, to_json};
+use stormglass_harness::output::Unwritable;
+pub(crate) use stormglass_harness::output::to_json;
 pub(crate) use stormglass_harness::progress;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
@@ -40,7 +32,7 @@ use crate::shell;
 use crate::summary::script_notes::distinct;
 
 /// Looks up planted bugs by name and removes duplicates.
-fn bugs(names: &[String]) -> Result<Vec<PlantedBug>, Diagnostic> {
+pub(crate) fn bugs(names: &[String]) -> Result<Vec<PlantedBug>, Diagnostic> {
     Ok(distinct(planted::find_engine_bugs(names)?.into_iter()))
 }
 
@@ -72,7 +64,7 @@ pub(crate) fn case_setup(case: &Case, registry: &Registry) -> Result<Setup, Diag
 }
 
 /// Returns the argument by which a command loads this scenario again.
-fn scenario_argument<'a>(scenario: &'a Scenario, files: &Files) -> &'a str {
+pub(crate) fn scenario_argument<'a>(scenario: &'a Scenario, files: &Files) -> &'a str {
     let source = scenario.origin.source();
     source.strip_suffix(".toml").filter(|_| *files == Files::Shipped).unwrap_or(source)
 }

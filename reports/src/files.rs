@@ -8,12 +8,11 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_format::secrets::Secrets;
 use stormglass_generators::jobs;
-use stormglass_harness::campaign::manifest::SavedScenario;
-use stormglass_harness::case_file::{self, RUNS_FOLDER};
+use stormglass_harness::campaign::manifest::SavedJob;
+use stormglass_harness::case_file::{self, CaseFile, RUNS_FOLDER};
 use stormglass_inputs::file::InputFile;
 use stormglass_inputs::records::measure;
 use stormglass_multilang::Programs;
-use stormglass_runner::case_header::CaseHeader;
 use stormglass_samples::DECODERS;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -21,7 +20,7 @@ use stormglass_sql_plan::TableOption;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 
-pub(crate) use self::inventory::{Inventory, JobKind};
+pub(crate) use self::job_path::{JobPath, PathFormat};
 use self::project::Project;
 pub use self::text::read;
 use crate::files::hosts::Hosts;
@@ -30,9 +29,9 @@ use crate::stderr::note;
 pub(crate) mod flink_config;
 pub(crate) mod flux;
 pub mod hosts;
-mod inventory;
 pub(crate) mod jar;
 pub(crate) mod jars;
+mod job_path;
 pub(crate) mod project;
 pub(crate) mod script;
 pub(crate) mod settings;
@@ -198,56 +197,70 @@ pub fn load_job(
     settings: &[Override],
     registry: &Registry,
 ) -> Result<(Scenario, Files), Diagnostic> {
-    let settings = settings.iter().map(|setting| match setting.ends_with(".toml") {
-        true if !setting.contains('=') => read_settings(Path::new(&**setting)),
-        _ => Ok(vec![setting.clone()]),
-    });
-    let settings = settings.collect::<Result<Vec<_>, _>>()?.concat();
-    let kind = JobKind::with(name, &settings);
-    if kind == JobKind::Project {
-        let project = Project::open(Path::new(""), name, &settings)?;
-        project.print_notes();
-        return project.load(&settings, registry);
-    }
-    if project::has_settings(&settings) && !Inventory::of(name, &[]).has_script {
-        let problem = Diagnostic::new(name, "this job has no script of SQL");
-        return Err(problem.help("remove --init, --catalog, --var, --exclude and further files"));
-    }
-    let read_file = |file: &str| {
-        let path = folder_of(name).join(file);
-        let shipped = catalog::file(file)
-            .and_then(|file_content| file_content.into_text(file))
-            .ok()
-            .filter(|_| !path.exists());
-        if shipped.is_none() && script::is_script(file) {
-            let project = Project::open(Path::new(""), &path.display().to_string(), &settings)?;
+    JobPath::of(name, settings).load(settings, registry)
+}
+
+impl JobPath {
+    /// Loads the job, as [`load_job`] does.
+    pub(crate) fn load(
+        &self,
+        settings: &[Override],
+        registry: &Registry,
+    ) -> Result<(Scenario, Files), Diagnostic> {
+        let name = self.name.as_str();
+        let settings = settings.iter().map(|setting| match setting.ends_with(".toml") {
+            true if !setting.contains('=') => read_settings(Path::new(&**setting)),
+            _ => Ok(vec![setting.clone()]),
+        });
+        let settings = settings.collect::<Result<Vec<_>, _>>()?.concat();
+        if self.format == PathFormat::Project {
+            let project = Project::open(Path::new(""), name, &settings)?;
             project.print_notes();
-            return Ok(project.script.text);
+            return project.load(&settings, registry);
         }
-        shipped.map_or_else(|| read(&path), Ok)
-    };
-    let scenario = match kind {
-        JobKind::Other(content) => return Err(project::refusal(name, content)),
-        JobKind::Shipped => return Ok((catalog::load(name, &settings)?, Files::Shipped)),
-        JobKind::Flux { .. } => {
-            let scenario = flux::implied_scenario(name, &settings, &|file| read(Path::new(file)))?;
-            return Ok((scenario, Files::next_to(name)));
+        if project::has_settings(&settings) && !self.has_script && !script::is_script(name) {
+            let problem = Diagnostic::new(name, "this job has no script of SQL");
+            return Err(
+                problem.help("remove --init, --catalog, --var, --exclude and further files")
+            );
         }
-        JobKind::Jar => jar::implied_scenario(name, &settings, &read_file, registry)?,
-        JobKind::Scenario | JobKind::Project => {
-            let text = read(Path::new(name))?;
-            let scenario = Scenario::parse_job(&text, name, &settings, &read_file, registry)?;
-            jar::print_notes(&scenario, registry)?;
-            jobs::validate(scenario)?
-        }
-    };
-    jar::complete_commands(&scenario, registry);
-    Files::next_to(name).with_samples(scenario)
+        let read_file = |file: &str| {
+            let path = folder_of(name).join(file);
+            let shipped = catalog::file(file)
+                .and_then(|file_content| file_content.into_text(file))
+                .ok()
+                .filter(|_| !path.exists());
+            if shipped.is_none() && script::is_script(file) {
+                let project = Project::open(Path::new(""), &path.display().to_string(), &settings)?;
+                project.print_notes();
+                return Ok(project.script.text);
+            }
+            shipped.map_or_else(|| read(&path), Ok)
+        };
+        let scenario = match self.format {
+            PathFormat::Other(content) => return Err(project::refusal(name, content)),
+            PathFormat::Shipped => return Ok((catalog::load(name, &settings)?, Files::Shipped)),
+            PathFormat::Flux { .. } => {
+                let scenario =
+                    flux::implied_scenario(name, &settings, &|file| read(Path::new(file)))?;
+                return Ok((scenario, Files::next_to(name)));
+            }
+            PathFormat::Jar => jar::implied_scenario(name, &settings, &read_file, registry)?,
+            PathFormat::Scenario | PathFormat::Project => {
+                let text = read(Path::new(name))?;
+                let scenario = Scenario::parse_job(&text, name, &settings, &read_file, registry)?;
+                jar::print_notes(&scenario, registry)?;
+                jobs::validate(scenario)?
+            }
+        };
+        jar::complete_commands(&scenario, registry);
+        Files::next_to(name).with_samples(scenario)
+    }
 }
 
 /// Returns the statements `SET` of a job's script, if it can be loaded.
 pub(crate) fn script_sets(name: &str, settings: &[Override]) -> Option<Vec<TableOption>> {
-    if JobKind::of(name) == JobKind::Project {
+    if PathFormat::of(name) == PathFormat::Project {
         return Some(Project::open(Path::new(""), name, settings).ok()?.sets());
     }
     let (scenario, _) = load_scenario(name, settings).ok()?;
@@ -286,58 +299,32 @@ fn read_settings(path: &Path) -> Result<Vec<Override>, Diagnostic> {
     }
 }
 
-/// The contents of the case file of a stream job.
-pub(crate) enum CaseFile {
-    Run(Box<Case>),
-    /// A finding of `check` or `upgrade`, which runs without a cluster. Its body is an object.
-    Finding(CaseHeader, serde_json::Value),
-}
-
 /// Reads the case of a run.
 pub(crate) fn read_case(path: &Path) -> Result<Case, Diagnostic> {
-    if let CaseFile::Run(case) = read_any_case(path)? {
-        return Ok(*case);
-    }
-    let problem = Diagnostic::new(&path.display().to_string(), "this case runs without a cluster");
-    Err(problem.help("use `pin`, or a plain `replay` or `explain`; a hazard is already shrunk"))
+    let file = CaseFile::read(path).map_err(|problem| Diagnostic::new("", problem))?;
+    Case::from_json(&file.text, &file.source)
 }
 
-/// # Errors
-/// If the file cannot be read, is not a case, or has an unsupported version.
-pub(crate) fn read_any_case(path: &Path) -> Result<CaseFile, Diagnostic> {
-    let (text, source) = (read(path)?, path.display().to_string());
-    // `Case` reports a damaged header, with its place.
-    let (header, keys) = CaseHeader::from_json(&text).unwrap_or_default();
-    if let Some(name) = keys.get("protocol") {
-        let problem = Diagnostic::new(&source, format!("this is a case of the protocol {name}"));
-        return Err(problem.help("give it to the program of that protocol, which has its code"));
-    } else if keys.contains_key("finding") {
-        return Ok(CaseFile::Finding(header, serde_json::Value::Object(keys)));
+/// Writes the case of a run, if the run is broken or a path is requested. Returns the path.
+pub(crate) fn save_case(
+    scenario: &Scenario,
+    outcome: &RunOutcome,
+    kind: &str,
+    requested_path: Option<&Path>,
+) -> Result<Option<PathBuf>, Diagnostic> {
+    if requested_path.is_none() && outcome.violations().is_empty() {
+        return Ok(None);
     }
-    if text.trim_start().starts_with('{') {
-        return Ok(CaseFile::Run(Box::new(Case::from_json(&text, &source)?)));
-    }
-    Err(match path.extension().is_some_and(|ending| ending == "toml" || ending == "sql") {
-        true => Diagnostic::new(&source, "this is a scenario, not a case")
-            .help(format!("use `run {source}`")),
-        false => Diagnostic::new(&source, "this is not a case file")
-            .help("a failing run writes its case to stormglass-runs/*.case.json"),
-    })
+    let path = requested_path.map_or_else(|| case_path(outcome), Path::to_path_buf);
+    case_file::write(&path, &case_text(Case::new(scenario, outcome)?, kind))
+        .map_err(|error| Diagnostic::new(&error.path, error.message))?;
+    Ok(Some(path))
 }
 
-/// Writes a case, stamped with this program's version.
-///
-/// # Errors
-/// If it cannot be written.
-pub fn write_case(case: &Case, path: &Path) -> Result<(), Diagnostic> {
-    case_file::write(path, &stamped(case).to_json())
-        .map_err(|error| Diagnostic::new(&error.path, error.message))
-}
-
-pub(crate) fn stamped(case: &Case) -> Case {
-    let mut case = case.clone();
-    case.header.program = version::program();
-    case
+/// Returns the file of a case, stamped with the name of its kind and this program's version.
+pub(crate) fn case_text(mut case: Case, kind: &str) -> String {
+    (case.header.kind, case.header.program) = (kind.into(), version::program());
+    case.to_json()
 }
 
 /// Returns the default path of a run's case.
@@ -346,11 +333,12 @@ pub fn case_path(outcome: &RunOutcome) -> PathBuf {
 }
 
 /// Returns a scenario as the manifest of a run folder records it.
-pub(crate) fn saved_scenario(scenario: &Scenario) -> Result<SavedScenario, Diagnostic> {
+pub(crate) fn saved_scenario(scenario: &Scenario, kind: &str) -> Result<SavedJob, Diagnostic> {
     let Some((text, settings)) = scenario.origin.for_case() else {
         return Err(Diagnostic::new("", "a scenario built in Rust cannot be saved"));
     };
-    Ok(SavedScenario {
+    Ok(SavedJob {
+        kind: kind.into(),
         name: scenario.name.clone(),
         source: scenario.origin.source().to_string(),
         settings,

@@ -25,13 +25,14 @@
 //! In reading order:
 //!
 //! - [`cli`]: arguments, exit codes, and the handling of internal errors.
-//! - [`command`]: one module per command, which turns arguments into a page of text.
+//! - [`kinds`]: the kinds of job, for which the harness has `run`, `campaign`, `replay` and more.
+//! - [`command`]: one module for each other command, which turns arguments into a page of text.
 //! - [`files`]: scenario, plan and case files; [`pinned`]: cases kept as regression tests.
 //! - [`summary`]: the report of a run, with its failure, timeline and sparklines.
 //! - [`prelude`]: imports for a crate with its own topologies, and [`connector`] for its own
 //!   connectors; [`testing`]: simulations in that crate's tests.
 //! - [`text`]: verdicts, rows, observations and the lives of records, for people and for programs.
-//! - [`html`]: pages for a browser; [`export`]: a run in the formats of other programs.
+//! - [`html`]: pages for a browser.
 //! - [`figure`]: results of sweeps as plots, tables and pages; [`plot`]: plots as SVG and PNG.
 //!
 //! The parts that know no stream are in [`stormglass_harness`].
@@ -61,10 +62,10 @@ use stormglass_runner::panics;
 pub mod cli;
 pub mod command;
 pub mod connector;
-pub mod export;
 pub mod figure;
 pub mod files;
 pub mod html;
+pub mod kinds;
 pub mod pinned;
 pub mod plot;
 pub mod prelude;

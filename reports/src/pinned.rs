@@ -12,11 +12,12 @@
 
 use std::path::Path;
 
+use stormglass_harness::command::options::Options;
+use stormglass_harness::command::replay::check_pinned;
 use stormglass_runner::verdict::Verdict;
 use stormglass_topologies::Registry;
 
-use crate::command::replay::replay_folder;
-use crate::files::hosts::Hosts;
+use crate::kinds;
 use crate::page::Terminal;
 
 /// Asserts that every case in a folder still passes.
@@ -25,8 +26,9 @@ use crate::page::Terminal;
 /// If there is no case, or if one fails again or no longer tests anything.
 #[track_caller]
 pub fn assert_kept(folder: impl AsRef<Path>, registry: &Registry) {
-    match replay_folder(folder.as_ref(), &registry.clone().with_hosts(), &|_| {}) {
+    let kinds = kinds::all(registry, &Default::default());
+    match check_pinned(folder.as_ref(), &kinds, &Options::default(), &|_| {}) {
         Ok(page) => assert!(page.verdict == Verdict::Holds, "{}", page.text(Terminal::NONE)),
-        Err(problem) => panic!("{problem}"),
+        Err(error) => panic!("{}", error.cause),
     }
 }

@@ -56,7 +56,7 @@ impl Report<'_> {
     }
 
     /// Returns all but the command.
-    fn contents(&self) -> Page {
+    pub(crate) fn contents(&self) -> Page {
         let mut page = self.headline();
         if self.terminal.is_verbose() || self.scenario.origin.script().is_none() {
             page.lead.verbatim(self.run_line());

@@ -40,9 +40,10 @@ use stormglass_topologies::Registry;
 
 use crate::command::result::CommandResult;
 use crate::command::{case_setup, run_arguments};
-use crate::export::OutputArgs;
 use crate::files::hosts::Hosts;
 use crate::files::{self, Files};
+use crate::kinds::classify::Kind;
+use crate::kinds::cluster::export::OutputArgs;
 use crate::page::Terminal;
 use crate::stderr::note;
 use crate::summary::{Report, snapshot};
@@ -254,7 +255,7 @@ impl Simulation {
     fn save_case(&self, scenario: &Scenario, outcome: &RunOutcome) -> Result<PathBuf, Diagnostic> {
         let path = files::case_path(outcome);
         let path = self.cases_dir.join(path.file_name().unwrap_or_default());
-        files::write_case(&Case::new(scenario, outcome)?, &path)?;
+        files::save_case(scenario, outcome, Kind::of_scenario(scenario).name(), Some(&path))?;
         Ok(path)
     }
 }

@@ -96,7 +96,7 @@ fn medium_a_failure_of_a_shard_is_in_junit_and_on_the_page() {
 #[test]
 fn only_the_whole_campaign_must_reach_each_sometimes() {
     let folder = &tempdir().unwrap();
-    let campaign = "campaign --seeds 2 --no-faults";
+    let campaign = "campaign --seeds 2 --fault none";
     run(folder, 0, &format!("{campaign} --shard 1/2 --out 1"));
     run(folder, 0, &format!("{campaign} --shard 2/2 --out 2"));
     let merged = run(folder, 1, "merge 1 2 --out both --junit junit.xml");

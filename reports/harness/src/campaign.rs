@@ -1,16 +1,16 @@
-//! Campaigns: many seeds of stream jobs or of a protocol, in parallel, with results in seed order.
+//! Campaigns: many seeds of any kind of job, in parallel, with results in seed order.
 //!
 //! Each run is reduced to a [`row`]. A [`tally`] adds up rows, and the [`summary`] gives the
 //! verdict. A number that varies has a [`distribution`]. Tests need no more than that.
 //!
-//! The `command` runs each `subject` within its `limits`, shrinks its `failures`, and writes a
-//! report as a `page`. It keeps the rows and a `manifest` in a `folder`;
+//! The `command` runs each job within its `limits`, shrinks its `failures`, and writes its
+//! `results` as a `page`. It keeps the rows and a `manifest` in a `folder`;
 //! `merge` combines the folders of shards.
 
 #[cfg(feature = "cli")]
 pub mod args;
 #[cfg(feature = "cli")]
-pub mod command;
+pub(crate) mod command;
 pub mod distribution;
 #[cfg(feature = "cli")]
 mod failures;
@@ -21,12 +21,12 @@ mod limits;
 #[cfg(feature = "cli")]
 pub mod manifest;
 #[cfg(feature = "cli")]
-pub mod merge;
+pub(crate) mod merge;
 #[cfg(feature = "cli")]
 mod page;
-pub mod row;
 #[cfg(feature = "cli")]
-pub mod subject;
+mod results;
+pub mod row;
 pub mod summary;
 pub mod tally;
 

@@ -1,17 +1,19 @@
 //! Names of case files, how they are written, and how a replay is compared with them.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use serde_json::value::RawValue;
+use serde_json::{Map, Value};
 use stormglass_runner::case_header::{CaseHeader, PROGRAM};
 use stormglass_runner::verdict::Verdict;
 use stormglass_sim::hash::{Mixer, checksum};
 
 use crate::output::{self, Unwritable};
 use crate::report::Page;
-use crate::text::page::Terminal;
 
 /// Default folder of case files.
 pub const RUNS_FOLDER: &str = "stormglass-runs";
@@ -81,6 +83,56 @@ pub fn paths_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(paths)
 }
 
+/// Whether an argument that can also be a job names a case, or a case that is missing.
+pub fn is_case(path: &Path) -> bool {
+    let name = path.to_string_lossy();
+    let has_header = || output::read(path).is_ok_and(|text| CaseHeader::from_json(&text).is_ok());
+    // A pipe can be read only once.
+    name.ends_with(SUFFIX) || if path.is_file() { has_header() } else { name.ends_with(".json") }
+}
+
+/// A case file whose header has been read.
+#[derive(Debug)]
+pub struct CaseFile {
+    /// Its path, for errors.
+    pub source: String,
+    pub text: String,
+    pub header: CaseHeader,
+    /// All keys but those of the header.
+    pub keys: Map<String, Value>,
+}
+
+impl CaseFile {
+    /// # Errors
+    /// If the file cannot be read, is not a case, or has another version.
+    pub fn read(path: &Path) -> Result<CaseFile, String> {
+        let (text, source) = (output::read(path)?, path.display().to_string());
+        let problem = if text.trim_start().starts_with('{') {
+            match CaseHeader::from_json(&text) {
+                Ok((header, keys)) => return Ok(CaseFile { source, text, header, keys }),
+                Err(problem) => problem,
+            }
+        } else if path.extension().is_some_and(|ending| ending == "toml" || ending == "sql") {
+            format!("this is a scenario, not a case\nhelp: use `run {source}`")
+        } else {
+            format!("this is not a case file\nhelp: a failing run writes {RUNS_FOLDER}/*{SUFFIX}")
+        };
+        Err(format!("{source}: {problem}"))
+    }
+
+    /// Returns the text of the file with this value of `story`, and otherwise as it is.
+    pub fn with_story(&self, story: &str) -> String {
+        let story = Value::from(story).to_string();
+        let raw: BTreeMap<String, &RawValue> = serde_json::from_str(&self.text).unwrap_or_default();
+        let Some(old) = raw.get("story").map(|old| old.get()) else {
+            let body = self.text.trim_end().strip_suffix('}').unwrap_or_default().trim_end();
+            return format!("{body},\n  \"story\": {story}\n}}\n");
+        };
+        let start = old.as_ptr().addr() - self.text.as_ptr().addr();
+        [&self.text[..start], &story, &self.text[start + old.len()..]].concat()
+    }
+}
+
 /// Writes a case, and creates its folder.
 pub fn write(path: &Path, json: &str) -> Result<(), Unwritable> {
     let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
@@ -95,23 +147,31 @@ pub struct Reproduction<'a> {
     now: CaseHeader,
     /// Whether the recorded invariant breaks, even if the run is not the same.
     pub still_broken: bool,
+    /// Lines about further attempts.
+    pub remark: String,
 }
 
 impl<'a> Reproduction<'a> {
     pub fn new(recorded: &'a CaseHeader, now: CaseHeader) -> Self {
         let still_broken = now.invariant.is_some() && now.invariant == recorded.invariant;
-        Reproduction { recorded, now, still_broken }
+        Reproduction { recorded, now, still_broken, remark: String::new() }
     }
 
     pub fn is_exact(&self) -> bool {
-        *self.recorded == CaseHeader { program: self.recorded.program.clone(), ..self.now.clone() }
+        let (recorded, now) = (self.recorded, &self.now);
+        recorded.digest == now.digest
+            && recorded.verdict == now.verdict
+            && recorded.invariant == now.invariant
     }
 
     /// Describes whether the result matches the recorded one, and if not, what differs.
     fn describe(&self) -> String {
         let (recorded, now) = (self.recorded, &self.now);
         let reason = if self.is_exact() {
-            return "reproduced: same digest, same verdict\n".to_string();
+            let digest = if now.digest.is_empty() { "" } else { "same digest, " };
+            return format!("reproduced: {digest}same verdict\n");
+        } else if now.digest.is_empty() {
+            "the job has changed, or its run in real time has taken another course"
         } else if now.digest == recorded.digest {
             "the same run (same digest) has another verdict now"
         } else if now.program == recorded.program {
@@ -120,7 +180,7 @@ impl<'a> Reproduction<'a> {
             "the case is of another build, and the run has changed since"
         };
         let [recorded, now] = [recorded, now].map(|header| {
-            let CaseHeader { program, digest, verdict, invariant } = header;
+            let CaseHeader { program, digest, verdict, invariant, .. } = header;
             let invariant = invariant.as_ref().map_or(String::new(), |name| format!(" ({name})"));
             format!("{digest}  {verdict}{invariant}, by {program}")
         });
@@ -128,13 +188,13 @@ impl<'a> Reproduction<'a> {
         format!("{label}: {reason}\n  recorded  {recorded}\n  now       {now}\n")
     }
 
-    /// Adds the comparison to the findings of a page, and renders both.
-    pub fn conclude(&self, page: &mut Page, terminal: Terminal) -> String {
+    /// Adds the comparison to the findings of a page, and returns it as text.
+    pub fn weigh(&self, page: &mut Page) -> String {
         if !self.is_exact() {
             let verdict = if self.still_broken { Verdict::Hazard } else { Verdict::CouldNotJudge };
             page.weigh(verdict, self.label(), "the result differs from the recorded one".into());
         }
-        page.text(terminal) + &self.describe()
+        self.describe() + &self.remark
     }
 
     fn label(&self) -> &'static str {

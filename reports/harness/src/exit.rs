@@ -140,6 +140,14 @@ impl CommandError {
     pub fn new(status: ExitStatus, text: String) -> CommandError {
         CommandError { status, cause: text.into() }
     }
+
+    /// Returns the text to print. An error that is a verdict is complete already.
+    pub fn text(&self) -> String {
+        match self.status {
+            ExitStatus::Broken | ExitStatus::CouldNotJudge => self.cause.to_string(),
+            _ => format!("error: {}\n", self.cause),
+        }
+    }
 }
 
 /// Any other error is a mistake in the arguments or in an input file.

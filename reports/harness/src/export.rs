@@ -5,6 +5,15 @@ use std::path::PathBuf;
 pub mod perfetto;
 mod protocol;
 
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct ExportOptions {
+    /// Write the run for another program: FORMAT is jsonl or perfetto; the file `-` is standard
+    /// output; may be repeated
+    #[arg(long = "export", value_name = "FORMAT=FILE", value_parser = parse_export)]
+    #[arg(help_heading = crate::help::heading::OUTPUT, hide_short_help = true)]
+    pub exports: Vec<Export>,
+}
+
 /// One `--export` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Export {
@@ -22,7 +31,7 @@ pub enum Format {
 const FORMATS: [(&str, Format); 2] = [("jsonl", Format::Jsonl), ("perfetto", Format::Perfetto)];
 
 /// Parses `FORMAT=FILE`.
-pub fn parse_export(text: &str) -> Result<Export, String> {
+fn parse_export(text: &str) -> Result<Export, String> {
     let names = FORMATS.map(|(name, _)| name).join(", ");
     let Some((name, path)) = text.split_once('=').filter(|(_, path)| !path.is_empty()) else {
         return Err(format!("write a format and a file, e.g. jsonl=run.jsonl; formats: {names}"));

@@ -12,16 +12,17 @@ use crate::exit::ExitStatus;
 pub mod heading {
     pub const JOB: &str = "Job";
     pub const JAR: &str = "Jars";
-    pub const KAFKA: &str = "Kafka programs";
+    pub const KAFKA: &str = "Kafka and Storm applications";
     pub const FLUX: &str = "Flux files";
     pub const FAULTS: &str = "Seeds and faults";
+    pub const EXPLAIN: &str = "Explanation";
     pub const VERDICT: &str = "Verdict";
     pub const EXECUTION: &str = "Execution";
     pub const OUTPUT: &str = "Output";
     pub const GENERAL: &str = "General";
 
-    pub(super) const ORDER: [&str; 9] =
-        [JOB, JAR, KAFKA, FLUX, FAULTS, VERDICT, EXECUTION, OUTPUT, GENERAL];
+    pub(super) const ORDER: [&str; 10] =
+        [EXPLAIN, JOB, JAR, KAFKA, FLUX, FAULTS, VERDICT, EXECUTION, OUTPUT, GENERAL];
 }
 
 const HEADING: Style = Style::new().bold().underline();

@@ -6,7 +6,8 @@
 //!
 //! The harness is in [`protocol`]. The stream engine's program shares all other modules:
 //!
-//! - Commands: [`campaign`] and `shrink`, which save a failure in a [`case_file`].
+//! - Each `command` that works for every kind of `job`. A [`campaign`] runs many seeds, and a
+//!   [`case_file`] keeps a failure.
 //! - The [`report`] of any command, with a renderer for each format.
 //! - Files: atomic [`output`], `html` pages, and `export` formats.
 //! - Programs: the `values` of arguments, [`text`] for a terminal, [`shell`] commands, [`stderr`],
@@ -16,6 +17,8 @@ pub use {stormglass_runner as runner, stormglass_sim as sim};
 
 pub mod campaign;
 pub mod case_file;
+#[cfg(feature = "cli")]
+pub mod command;
 pub mod exit;
 #[cfg(feature = "cli")]
 pub mod export;
@@ -23,14 +26,14 @@ pub mod export;
 pub mod help;
 #[cfg(feature = "cli")]
 pub mod html;
+#[cfg(feature = "cli")]
+pub mod job;
 pub mod output;
 #[cfg(feature = "cli")]
 pub mod progress;
 pub mod protocol;
 pub mod report;
 pub mod shell;
-#[cfg(feature = "cli")]
-pub mod shrink;
 #[cfg(feature = "cli")]
 pub mod signals;
 pub mod stderr;

@@ -23,21 +23,19 @@ use crate::campaign::job_count;
 use crate::campaign::row::RunRow;
 use crate::campaign::summary::CampaignSummary;
 use crate::campaign::tally::{AfterRun, Tally};
-use crate::case_file::{self, RUNS_FOLDER};
+use crate::case_file::{self, CaseFile, RUNS_FOLDER};
 use crate::exit::{CommandError, ExitStatus};
 use crate::report::{Page, PagePart, Urgency};
 use crate::text::page::Terminal;
 use crate::text::words::plural;
 
-mod case;
 #[cfg(feature = "cli")]
-mod cli;
+mod adapter;
+mod case;
 pub(crate) mod coverage;
 #[cfg(feature = "cli")]
 mod help;
 pub mod report;
-#[cfg(feature = "cli")]
-mod subject;
 
 /// Maximum number of runs for shrinking one failure.
 const SHRINK_RUNS: u64 = 3_000;
@@ -61,15 +59,7 @@ pub struct Harness {
 fn or_fail<T>(result: Result<T, CommandError>) -> T {
     match result {
         Ok(value) => value,
-        Err(error) => panic!("\n{}", describe(&error)),
-    }
-}
-
-/// Returns the text of an error. One that is a verdict is complete already.
-fn describe(CommandError { status, cause }: &CommandError) -> String {
-    match status {
-        ExitStatus::Broken | ExitStatus::CouldNotJudge => cause.to_string(),
-        _ => format!("error: {cause}\n"),
+        Err(error) => panic!("\n{}", error.text()),
     }
 }
 
@@ -181,7 +171,7 @@ impl Harness {
     /// Like [`Harness::run`], for a case file.
     #[track_caller]
     pub fn replay(&self, file: impl AsRef<Path>) -> ProtocolOutcome {
-        or_fail(self.load(file.as_ref()).and_then(|saved| self.traced(&saved.case)))
+        or_fail(self.load_path(file.as_ref()).and_then(|saved| self.traced(&saved.case)))
     }
 
     /// Gives access to the summary, the timeline, the page and the exports of a run.
@@ -192,7 +182,7 @@ impl Harness {
     /// Explains the failure of a run that has a journal.
     pub fn explain(&self, failed: &ProtocolOutcome) -> String {
         if failed.failure.is_some() {
-            self.report(failed).explanation(&self.runner)
+            self.report(failed).explanation(&self.runner).text(self.terminal)
         } else {
             self.report(failed).summary()
         }
@@ -256,10 +246,14 @@ impl Harness {
         ProtocolCase { seed, ..self.base.clone() }
     }
 
-    fn load(&self, file: &Path) -> Result<SavedCase, CommandError> {
-        let mut saved = case::read(file)?;
+    fn load_path(&self, path: &Path) -> Result<SavedCase, CommandError> {
+        self.load(&CaseFile::read(path)?)
+    }
+
+    fn load(&self, file: &CaseFile) -> Result<SavedCase, CommandError> {
+        let mut saved = case::parse(file).map_err(|why| format!("{}: {why}", file.source))?;
         if saved.protocol != self.name {
-            let found = format!("{} is a case of `{}`", file.display(), saved.protocol);
+            let found = format!("{} is a case of `{}`", file.source, saved.protocol);
             return Err(format!("{found}, not of `{}`", self.name).into());
         }
         saved.case.settings.extend(self.base.settings.clone());
@@ -332,7 +326,7 @@ impl Harness {
 
     fn check_folder(&self, folder: &Path) -> Result<(), CommandError> {
         case_file::paths_in(folder)?.iter().try_for_each(|file| {
-            let result = self.check_pinned(&self.load(file)?);
+            let result = self.check_pinned(&self.load_path(file)?);
             result.map_err(|CommandError { status, cause }| {
                 CommandError::new(status, format!("{}\n{cause}", file.display()))
             })

@@ -2,7 +2,8 @@
 //! repeats the work.
 //!
 //! A command fills a [`Page`], which keeps failures before warnings. This module renders it as text
-//! and Markdown, `ci` as JUnit XML and SARIF, and `html::document` for a browser.
+//! and Markdown, `ci` as JUnit XML and SARIF, `json` for programs, and `html::document` for a
+//! browser.
 
 use stormglass_runner::verdict::{Verdict, decide};
 
@@ -10,6 +11,8 @@ use crate::text::page::{Style, Table, Terminal, labelled, printable};
 
 #[cfg(feature = "cli")]
 pub mod ci;
+#[cfg(feature = "cli")]
+pub mod json;
 #[cfg(test)]
 mod tests;
 

@@ -5,9 +5,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-#[cfg(test)]
-mod tests;
-
 /// Options without which a command cannot start the job of this process again.
 #[derive(Debug)]
 pub struct NeededOptions {
@@ -58,6 +55,7 @@ fn find_by_name(program: &Path) -> Option<PathBuf> {
 /// Returns the command that invokes this program with the given arguments.
 pub fn command(words: &[String]) -> String {
     let needed: &[String] = match (NEEDED_OPTIONS.get(), words.first().map(String::as_str)) {
+        _ if words.iter().any(|word| word == "--allow-programs") => &[],
         (Some(needed), Some("run")) => &needed.run,
         (Some(needed), Some("replay" | "explain" | "shrink")) => &needed.replay,
         _ => &[],
@@ -81,5 +79,26 @@ pub fn quote(word: &str) -> String {
     match !word.is_empty() && word.chars().all(is_safe) {
         true => word.to_string(),
         false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::quote;
+
+    #[test]
+    fn plain_words_stay_as_they_are() {
+        for word in ["run", "--seed", "input.rate=5k/s", "fault.1.at=20%..40%", "a/b.case.json"] {
+            assert_eq!(quote(word), word);
+        }
+    }
+
+    #[test]
+    fn everything_else_is_quoted_so_that_a_shell_gives_it_back() {
+        for word in ["", "two words", "it's", "$HOME", "a;b", "input={ rate = \"1/s\" }", "*"] {
+            let script = format!("printf %s {}", quote(word));
+            let shell = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert_eq!(String::from_utf8(shell.stdout).unwrap(), word);
+        }
     }
 }

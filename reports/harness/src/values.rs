@@ -131,3 +131,9 @@ pub fn jobs(text: &str) -> Result<usize, String> {
 pub fn unit<T: Text>(text: &str) -> Result<T, String> {
     T::parse(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }
+
+/// Parses `NAME=VALUE`.
+pub fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write a name, `=` and a value")?;
+    Ok((name.into(), value.into()))
+}

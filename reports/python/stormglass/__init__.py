@@ -1,4 +1,4 @@
-"""Tests of Flink SQL scripts and Flux files under faults.
+"""Tests of stream-processing jobs under faults.
 
 This module calls the program `stormglass` and reads its JSON. The program decides each verdict.
 With pytest, use the fixture `stormglass`; elsewhere, create a `Stormglass`.

@@ -40,29 +40,32 @@ class Stormglass:
 
     def run(
         self,
-        job: File,
+        job: File | None = None,
         *,
         inputs: Mapping[str, Rows] | None = None,
         expected: Mapping[str, Rows] | None = None,
         snapshot: File | None = None,
         seed: int = 0,
-        faults: bool = True,
+        faults: bool | Sequence[str] = True,
         allow: Iterable[str] = (),
         options: Sequence[str] = (),
         verdict: Verdict | None = None,
     ) -> Result:
-        """Runs a script, a Flux file or a scenario once, with the faults of the seed.
+        """Runs a job of any kind once; by default that of `stormglass.toml`.
 
+        The seed draws the faults, unless `faults` is `False`, or lists lines as for `--fault`.
         A table that `inputs` leaves out gets generated rows. `expected` has the final rows of
         sinks, in any order. `snapshot` is a folder with the rows and the story that the run must
         have.
         """
         if expected is not None and len(expected) == 0:
             raise ValueError("`expected` names no sink: write {'SINK': []} to expect no rows")
-        arguments = ["run", os.fspath(job), "--seed", str(seed)]
+        arguments = ["run", *([] if job is None else [os.fspath(job)]), "--seed", str(seed)]
         arguments += self._input_options(_by_table("inputs", inputs))
         arguments += self._expect_options(_by_table("expected", expected))
-        arguments += [] if faults else ["--set", "fault=[]", "--set", "chaos=[]"]
+        if faults is not True:
+            for line in [faults] if isinstance(faults, str) else faults or ["none"]:
+                arguments += ["--fault", line]
         if snapshot is not None:
             arguments += ["--snapshot", os.fspath(snapshot)]
             arguments += ["--accept"] if self.accept else []

@@ -64,8 +64,10 @@ def shell_line(folder: Path, arguments: Sequence[str]) -> str:
 
 def call(folder: Path, arguments: Sequence[str], outputs: Sequence[str]) -> Any:
     """Runs the program, and returns the `result` of its JSON."""
+    command, *rest = arguments
     process = subprocess.run(
-        [_program(), *arguments, *outputs, "--json", "--quiet"],
+        # The arguments of a jar must stay last.
+        [_program(), command, *outputs, "--json", "--quiet", *rest],
         cwd=folder,
         env={**os.environ, "PATH": _search_path()},
         stdin=subprocess.DEVNULL,

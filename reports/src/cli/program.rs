@@ -1,16 +1,14 @@
-//! Arguments for Kafka programs.
+//! Arguments for Kafka and Storm applications.
 
 use std::path::PathBuf;
 
 use clap::Args;
 use stormglass_harness::help::heading::KAFKA;
-use stormglass_harness::values;
+use stormglass_harness::values::{self, pair};
 use stormglass_sim::time::Span;
 
 use super::script::input;
 
-/// The key that only the case of a program has, and the source of its saved campaign.
-pub(crate) const PROGRAM_KEY: &str = "kafka-program";
 const GUARANTEES: [&str; 3] = ["exactly-once", "at-least-once", "at-most-once"];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
@@ -57,7 +55,7 @@ pub struct ProgramArgs {
     #[arg(long = "ignore", value_name = "NAME", help_heading = KAFKA, hide_short_help = true)]
     pub ignored: Vec<String>,
     /// Take the lines of this file as the sink `effects` [default: the file in STORMGLASS_EFFECTS]
-    #[arg(long, value_name = "FILE", help_heading = KAFKA, hide_short_help = true)]
+    #[arg(long, value_name = "NAME", help_heading = KAFKA, hide_short_help = true)]
     pub effects: Option<String>,
     /// Take printed lines that contain this text as the sink `effects`
     #[arg(long, value_name = "TEXT", help_heading = KAFKA, hide_short_help = true)]
@@ -85,12 +83,4 @@ pub struct ProgramArgs {
     #[arg(long, value_name = "TIME", value_parser = values::span)]
     #[arg(help_heading = KAFKA, hide_short_help = true)]
     pub quiet_time: Option<Span>,
-    /// Inject only this fault, e.g. "crash any at 2s on commit for 1s", or `none`; may be repeated
-    #[arg(long = "fault", value_name = "FAULT", help_heading = KAFKA, hide_short_help = true)]
-    pub faults: Vec<String>,
-}
-
-fn pair(text: &str) -> Result<(String, String), &'static str> {
-    let (name, value) = text.split_once('=').ok_or("write a name, `=` and a value")?;
-    Ok((name.into(), value.into()))
 }

@@ -9,8 +9,11 @@ use stormglass_flink_jobs::release_of;
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Operation, Override, flink_version};
+use stormglass_harness::command::options::Options;
+use stormglass_harness::exit::CommandError;
 use stormglass_harness::help::heading;
 use stormglass_inputs::rows::NO_ROWS;
+use stormglass_multilang::Programs;
 use stormglass_sim::settings::{SettingsTree, suggest};
 use stormglass_sql_plan::FlinkVersion;
 use stormglass_topologies::Registry;
@@ -19,7 +22,7 @@ use super::jar::JarArgs;
 use super::project::ProjectArgs;
 use crate::files::hosts::Hosts;
 use crate::files::settings::{fact_setting, function_settings, input_setting, topic_setting};
-use crate::files::{self, Inventory, JobKind};
+use crate::files::{self, JobPath, PathFormat};
 
 /// Arguments of all commands that take a script.
 #[derive(Clone, Debug, Default, Args)]
@@ -29,18 +32,19 @@ pub struct ScriptArgs {
     /// FILE has JSON lines, CSV with a header, Avro, Parquet, Protobuf, or the output of kcat -J or
     /// of Kafka's console consumer. Tables without a file get generated rows. In a Flux file, TABLE
     /// is a Kafka spout. For a jar it is a topic, and each line of any other file is a value.
-    #[arg(long = "input", value_name = "TABLE=FILE", value_parser = input)]
+    #[arg(long = "input", alias = "samples", value_name = "TABLE=FILE", value_parser = input)]
     #[arg(help_heading = heading::JOB)]
     pub inputs: Vec<(String, PathBuf)>,
     /// Expect a sink's final rows, as JSON lines or `none`; may be repeated
-    #[arg(long = "expect", value_name = "SINK=FILE", value_parser = input)]
+    #[arg(long = "expect", alias = "expected", value_name = "SINK=FILE", value_parser = input)]
     #[arg(help_heading = heading::VERDICT)]
     pub expected: Vec<(String, PathBuf)>,
     /// State what holds for all records of a table; may be repeated
     ///
     /// Write 'TABLE: never deleted', 'TABLE: equal COLUMN, .. are equal rows' or
     /// 'TABLE: at most 20s late'. A fact that a sample contradicts is an error.
-    #[arg(long = "fact", value_name = "FACT", help_heading = heading::JOB, hide_short_help = true)]
+    #[arg(long = "fact", alias = "facts", value_name = "FACT")]
+    #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub facts: Vec<String>,
     /// Apply the rules of this release of Flink: those of 1.20 to Flink 1, and of 2.3 to Flink 2
     #[arg(long, value_name = "RELEASE", value_parser = release)]
@@ -48,7 +52,8 @@ pub struct ScriptArgs {
     pub flink_version: Option<String>,
     /// Take checkpoints, restarts, heartbeats and state from Flink's config.yaml or
     /// flink-conf.yaml, or from the folder that has it
-    #[arg(long, value_name = "FILE", help_heading = heading::JOB, hide_short_help = true)]
+    #[arg(long, alias = "config", value_name = "FILE")]
+    #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub flink_config: Option<PathBuf>,
     /// Accept a hazard, e.g. ttl, or ttl:SINK in one sink; may be repeated
     ///
@@ -96,18 +101,101 @@ pub(crate) fn hazard(text: &str) -> Result<String, String> {
     }
 }
 
+/// Returns the registry with the consent and the Flink that the global options give.
+pub(crate) fn configured(registry: &Registry, options: &Options) -> Registry {
+    let mut registry = registry.clone().with_hosts();
+    if options.is_given("allow_programs") {
+        registry = registry.with_programs(Programs::allowed());
+    }
+    match options.value("flink") {
+        Some(folder) => registry.with_flink(folder),
+        None => registry,
+    }
+}
+
 impl ScriptArgs {
-    /// Appends the settings that the arguments stand for. Files are given relative to the working
-    /// directory, and become relative to the folder of the `scenario`.
+    /// Reads the arguments of a command that has them.
+    pub(crate) fn of(options: &Options) -> ScriptArgs {
+        let mut args: ScriptArgs = options.parsed().expect("the command takes a job");
+        args.project.scripts = options.values("more");
+        args
+    }
+
+    /// Returns the settings that bear on the format of the job at `name`.
+    pub(crate) fn implied_settings(&self, name: &str, is_on_flink: bool) -> Vec<Override> {
+        let mut settings = self.project.settings();
+        if is_on_flink {
+            settings.extend(files::jar::with_real_connectors(name, &self.jar.class_path));
+        }
+        settings
+    }
+
+    /// Whether the command line itself names the programs of a job, which is consent to start them.
+    ///
+    /// # Errors
+    /// If a project file has added to such a command line, and the user does not trust it.
+    pub(crate) fn allows_programs(
+        &self,
+        path: &JobPath,
+        settings: &[Override],
+        options: &Options,
+    ) -> Result<bool, CommandError> {
+        let adds_programs = !self.functions.is_empty()
+            || settings.iter().any(|setting| setting.starts_with("topology.functions"))
+            || options.is_given("flink");
+        let is_program =
+            matches!(path.format, PathFormat::Flux { is_named: true } | PathFormat::Jar);
+        if let Some(file) = options.file.as_ref().filter(|_| adds_programs || is_program) {
+            let programs = format!("the code of `{}`", path.name);
+            options.ask_consent(&file.display().to_string(), &programs)?;
+        }
+        // A script names no program itself, so only the command line and its files can.
+        Ok(is_program || adds_programs && path.is_only_sql)
+    }
+
+    /// Appends all settings that the arguments stand for, which the `paths` share, and allows the
+    /// programs that the command line names.
+    pub(crate) fn resolve(
+        &self,
+        paths: &[JobPath],
+        settings: &mut Vec<Override>,
+        registry: &mut Registry,
+        options: &Options,
+    ) -> Result<(), CommandError> {
+        let mut is_allowed = true;
+        for path in paths {
+            is_allowed &= self.allows_programs(path, settings, options)?;
+        }
+        if is_allowed {
+            *registry = registry.clone().with_programs(Programs::allowed());
+        }
+        let is_alone_on_flink = paths.len() == 1 && options.is_given("flink");
+        settings.extend(self.implied_settings(&paths[0].name, is_alone_on_flink));
+        Ok(self.add_settings(paths.first(), settings, registry)?)
+    }
+
+    /// As [`Self::add_settings`], for a name that is not classified yet.
+    pub(crate) fn add_named(
+        &self,
+        name: &str,
+        settings: &mut Vec<Override>,
+        registry: &Registry,
+    ) -> Result<JobPath, Diagnostic> {
+        settings.extend(self.project.settings());
+        let path = JobPath::of(name, settings);
+        self.add_settings(Some(&path), settings, registry).map(|()| path)
+    }
+
+    /// Appends the settings that the arguments stand for, besides those of the project. Files are
+    /// given relative to the working directory, and become relative to the folder of the `job`.
     pub(crate) fn add_settings(
         &self,
-        scenario: Option<&String>,
+        job: Option<&JobPath>,
         settings: &mut Vec<Override>,
         registry: &Registry,
     ) -> Result<(), Diagnostic> {
-        settings.extend(self.project.settings());
-        let job = scenario.map(|name| Inventory::of(name, settings));
-        let (kind, has_script) = (job.map(|it| it.kind), job.is_some_and(|it| it.has_script));
+        let (scenario, kind) = (job.map(|path| &path.name), job.map(|path| path.format));
+        let has_script = job.is_some_and(|path| path.has_script);
         let runs_on_flink = registry.flink().is_some() && has_script;
         let mut version = self.version();
         if runs_on_flink {
@@ -117,8 +205,8 @@ impl ScriptArgs {
         }
         // With a configuration but no script, the release only says how to read the configuration.
         let mut sets_version = true;
-        let is_folder =
-            kind == Some(JobKind::Project) && scenario.is_some_and(|name| Path::new(name).is_dir());
+        let is_folder = kind == Some(PathFormat::Project)
+            && scenario.is_some_and(|name| Path::new(name).is_dir());
         if let Some(path) = self.flink_config.as_ref().filter(|path| is_folder && path.is_file()) {
             // It takes the place of the configurations in the folder.
             let path = path.display().to_string();
@@ -158,7 +246,8 @@ impl ScriptArgs {
                 add("--functions", setting);
             }
         }
-        if (self.filter.is_some() || self.env_filter) && !matches!(kind, Some(JobKind::Flux { .. }))
+        if (self.filter.is_some() || self.env_filter)
+            && !matches!(kind, Some(PathFormat::Flux { .. }))
         {
             return Err(Diagnostic::new("", "--filter and --env-filter need a Flux file")
                 .help("name a .yaml file"));

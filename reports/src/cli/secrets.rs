@@ -1,12 +1,14 @@
-//! Takes the secrets out of `--var` before a command sees them, because commands repeat their
+//! Takes the secrets out of the arguments before a command sees them, because commands repeat their
 //! arguments in cases and reports.
 
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::{ArgMatches, FromArgMatches};
-use stormglass_format::scenario::{SourceText, folder_of};
-use stormglass_format::secrets::{Secrets, hide_value};
+use clap::{ArgMatches, Command, FromArgMatches};
+use stormglass_format::scenario::{Override, SourceText, folder_of};
+use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
+use stormglass_harness::command::options::Options;
+use stormglass_harness::exit::CommandError;
 
 use super::project::ProjectArgs;
 use crate::files::project::Project;
@@ -24,11 +26,25 @@ fn passwords(job: &str, args: &ProjectArgs) -> Vec<String> {
     project.map_or(Vec::new(), |project| project.passwords)
 }
 
+/// Replaces secrets by stand-ins: in `--var` for the command, and in the words that it prints.
+pub(super) fn hide(mut options: Options, root: &Command) -> Result<Options, CommandError> {
+    if let Some(hidden) = hide_variables(&options.words, &options.all_matches) {
+        let Options { file, file_paths, .. } = options;
+        options = Options { file, file_paths, ..Options::parse(root, hidden)? };
+    }
+    for given in &mut options.given {
+        if given.definition.is_last_set() {
+            let words = Vec::from_iter(given.values.iter().map(String::as_str));
+            given.values = hide_arguments("jar.arguments", &words, &mut Secrets::default());
+        } else if matches!(given.definition.get_long(), Some("set" | "against")) {
+            given.values = given.values.iter().map(|text| Override::from(text).into()).collect();
+        }
+    }
+    Ok(options)
+}
+
 /// Returns the arguments with stand-ins, or `None` if they have no `--var`.
-pub(super) fn hide_variables(
-    arguments: &[OsString],
-    matches: &ArgMatches,
-) -> Option<Vec<OsString>> {
+fn hide_variables(arguments: &[OsString], matches: &ArgMatches) -> Option<Vec<OsString>> {
     let (command, matches) = matches.subcommand()?;
     let values = |id: &str| {
         let raw = matches.try_get_raw(id).ok().flatten().into_iter().flatten();

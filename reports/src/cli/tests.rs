@@ -1,12 +1,11 @@
-use clap::CommandFactory;
 use stormglass_scenarios::outcome::Verdict;
 
 use super::values::{jobs, seed, seeds, shard, wall};
-use super::{Cli, ExitStatus};
+use super::{ExitStatus, definition};
 
 #[test]
 fn the_arguments_fit_together() {
-    Cli::command().debug_assert();
+    definition("stormglass").debug_assert();
 }
 
 #[test]
@@ -91,7 +90,7 @@ fn recipes_use_options_that_exist() {
         include_str!("../../recipes/slurm.sh"),
         include_str!("../../recipes/review.yml"),
     ];
-    let cli = Cli::command();
+    let cli = definition("stormglass");
     let commands = ["campaign", "merge", "review"].map(|name| cli.find_subcommand(name).unwrap());
     let known = |option: &str| {
         let mut arguments = commands.iter().flat_map(|command| command.get_arguments());
@@ -110,7 +109,8 @@ fn recipes_use_options_that_exist() {
 #[test]
 fn the_arguments_of_a_jar_stay_last_in_a_repeated_command() {
     let words = "stormglass --flink home campaign job.jar --class Main -- --seeds 3".split(' ');
-    let (_, matches) = super::parse(words.map(Into::into)).unwrap();
-    let command = super::rerun::command(Cli::command(), &matches).unwrap();
+    let kinds = crate::kinds::all(&Default::default(), &Default::default());
+    let options = super::parse(&kinds, words.map(Into::into).collect()).unwrap();
+    let command = super::rerun::command(&options).unwrap();
     assert!(command.contains(" --flink home ") && command.ends_with(" -- --seeds 3"), "{command}");
 }

@@ -68,7 +68,8 @@ macro_rules! files {
 const TOPOLOGY: Template = Template {
     name: "parcels",
     package: "stormglass",
-    files: files!("topology": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
+    files: files!("topology": "README.md", "stormglass.toml",
+        "src/lib.rs", "src/main.rs", "tests/faults.rs",
         "tests/snapshots/faults__rows.snap", "tests/snapshots/faults__story.snap",
         "scenarios/faults.toml", "scenarios/scans.csv"),
     manifest: r#"[dev-dependencies]
@@ -89,14 +90,15 @@ stormglass-engine.opt-level = "z"
 stormglass-reference.opt-level = "z"
 stormglass-scenarios.opt-level = "z""#,
     contents: "a topology, a scenario with faults, and a test",
-    next: "cargo test                                         # the first build takes minutes\n  \
-           cargo run -- run scenarios/faults.toml --seed 7    # one run, with a report",
+    next: "cargo test                   # the first build takes minutes\n  \
+           cargo run -- run --seed 7    # one run, with a report",
 };
 
 const PROTOCOL: Template = Template {
     name: "replicas",
     package: "stormglass-harness",
-    files: files!("protocol": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
+    files: files!("protocol": "README.md", "stormglass.toml",
+        "src/lib.rs", "src/main.rs", "tests/faults.rs",
         "tests/cases/lost-write.case.json"),
     manifest: r#"# Only the simulation is optimised: tests are fast, and the first build is short.
 [profile.dev]
@@ -120,7 +122,8 @@ struct PlainTemplate {
 }
 
 const SQL: PlainTemplate = PlainTemplate {
-    files: files!("sql": "README.md", "requirements.txt", "job.sql", "test_job.py",
+    files: files!("sql": "README.md", "stormglass.toml",
+        "requirements.txt", "job.sql", "test_job.py",
         "tests/snapshots/rows.txt", "tests/snapshots/story.txt"),
     contents: "a Flink SQL script, and tests of its rows and its hazards",
     gitignore: "stormglass-runs\n__pycache__\n",
@@ -129,7 +132,8 @@ const SQL: PlainTemplate = PlainTemplate {
 };
 
 const PYTHON: PlainTemplate = PlainTemplate {
-    files: files!("python": "README.md", "requirements.txt", "topology.yaml", "in-memory.yaml",
+    files: files!("python": "README.md", "stormglass.toml",
+        "requirements.txt", "topology.yaml", "in-memory.yaml",
         "test_topology.py", "resources/lines.py", "resources/lines.txt", "resources/split.py",
         "resources/count.py", "tests/snapshots/rows.txt", "tests/snapshots/story.txt"),
     contents: "a word count in Python, its Flux file, and a test",
@@ -139,34 +143,36 @@ const PYTHON: PlainTemplate = PlainTemplate {
 };
 
 const JAVA: PlainTemplate = PlainTemplate {
-    files: files!("java": "README.md", "pom.xml", "orders.jsonl",
+    files: files!("java": "README.md", "stormglass.toml",
+        "pom.xml", "orders.jsonl",
         "src/main/java/example/OrderCounts.java", "src/test/java/example/FaultsIT.java",
         "src/test/snapshots/rows.txt", "src/test/snapshots/story.txt"),
     gitignore: "/target\n/stormglass-runs\n",
     contents: "a Flink job from Kafka to Kafka, its input, and a test",
     environment: "with a JDK 17 or later and Maven",
     next: "pip install apache-flink-libraries==2.3.0    # or set FLINK_HOME\n  mvn verify\n  \
-           stormglass run target/job.jar --input orders=orders.jsonl",
+           stormglass run --allow-programs",
 };
 
 const KAFKA_STREAMS: PlainTemplate = PlainTemplate {
-    files: files!("kafka-streams": "README.md", "pom.xml", "orders.jsonl",
+    files: files!("kafka-streams": "README.md", "stormglass.toml",
+        "pom.xml", "orders.jsonl",
         "src/main/java/example/OrderTotals.java", "src/test/java/example/FaultsIT.java",
         "src/test/snapshots/rows.txt", "src/test/snapshots/story.txt"),
     gitignore: "/target\n/stormglass-runs\n",
     contents: "an application of Kafka Streams, its input, and a test",
     environment: "with a JDK 17 or later and Maven",
-    next: "mvn verify\n  stormglass run target/app.jar --input orders=orders.jsonl",
+    next: "mvn verify\n  stormglass run --allow-programs",
 };
 
 const STORM: PlainTemplate = PlainTemplate {
-    files: files!("storm": "README.md", "pom.xml", "lines.txt",
+    files: files!("storm": "README.md", "stormglass.toml",
+        "pom.xml", "lines.txt",
         "src/main/java/example/SplitTopology.java", "src/test/java/example/FaultsIT.java"),
     gitignore: "/target\n/stormglass-runs\n",
     contents: "a topology of Storm from Kafka to Kafka, its input, and a test",
     environment: "with a JDK 17 or later and Maven",
-    next: "mvn verify\n  \
-           stormglass run target/topology.jar --storm target/storm --input sentences=lines.txt",
+    next: "mvn verify\n  stormglass run --allow-programs",
 };
 
 /// Names that Rust, Cargo or the dependency on Stormglass already use.

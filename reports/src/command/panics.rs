@@ -2,8 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_verdict::finding::Invariant;
 
 use stormglass_sim::world::ExceededLimit;
+
+use crate::stderr::note;
 
 static LAST_PANIC: Mutex<Option<String>> = Mutex::new(None);
 
@@ -28,4 +32,12 @@ pub(crate) fn install_hook() {
 /// Takes the message and location of the last panic.
 pub(crate) fn take_last() -> Option<String> {
     LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()).take()
+}
+
+/// Prints the location of a panic in the engine or in user code. The outcome has only the message.
+pub(crate) fn print_location(outcome: &RunOutcome) {
+    let panicked = outcome.violations().iter().any(|found| found.invariant() == Invariant::NoPanic);
+    if let Some(panic) = take_last().filter(|_| panicked) {
+        note!("note: {panic}\nnote: RUST_BACKTRACE=1 shows a backtrace");
+    }
 }

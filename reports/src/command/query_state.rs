@@ -68,7 +68,7 @@ pub fn query_state(
         (_, (states, published)) = run(old);
         notes += "note: these are the tables of the job before the upgrade\n";
     }
-    super::run::print_panic_location(&outcome);
+    super::panics::print_location(&outcome);
     let has_state = states.is_some();
     let states = states.into_iter().flatten().map(state_table);
     let mut tables: Vec<StaticTable> = states.chain(published.iter().map(sink_table)).collect();

@@ -33,3 +33,9 @@ impl From<CommandError> for Error {
         Error { problem, exit }
     }
 }
+
+impl From<Error> for CommandError {
+    fn from(Error { problem, exit }: Error) -> CommandError {
+        CommandError { status: exit, cause: problem }
+    }
+}

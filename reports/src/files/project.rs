@@ -25,8 +25,9 @@ use stormglass_sql_plan::{FlinkVersion, TableOption};
 use stormglass_sql_syntax::spelling;
 use stormglass_topologies::Registry;
 
-pub(super) use self::checkout::Checkout;
+pub(crate) use self::checkout::Checkout;
 use self::checkout::join;
+pub(crate) use self::file::KEYS;
 use self::sources::ProjectSources;
 pub(super) use self::sources::refusal;
 use super::settings::{fact_setting, function_settings, input_setting, topic_setting};
@@ -215,6 +216,11 @@ impl Project {
             Vec::new(),
         )
         .map_or(Vec::new(), |parsed| parsed.script().settings().sets.clone())
+    }
+
+    /// Returns the keys of its project file that stand for options of `run` and `campaign`.
+    pub(crate) fn option_keys(&self) -> &[String] {
+        &self.sources.file.option_keys
     }
 
     pub(crate) fn has_jar(&self) -> bool {

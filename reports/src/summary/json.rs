@@ -1,27 +1,33 @@
-//! The report of a run as JSON.
+//! The hazards and the sinks of a run in `--json`.
 
+use stormglass_harness::report::json::{ColumnJson, HazardJson, ResultJson, SinkJson};
+use stormglass_inputs::rows::RowField;
 use stormglass_scenarios::outcome::results::DeviationCause;
+use stormglass_scenarios::outcome::rows::SinkRows;
+use stormglass_sql_plan::{SqlType, parse_type};
+use stormglass_verdict::checks::CheckKind;
 
 use super::report::Report;
-use crate::page::Terminal;
-use crate::text::json::OutcomeJson;
-use crate::text::json::versioned::{HazardJson, ResultJson, SinkJson};
 
-impl Report<'_> {
-    pub(crate) fn json(&self, snapshot_diff: &str) -> String {
-        let (outcome, names) = (self.outcome, self.names());
-        let page = Report { terminal: Terminal::NONE.short(), ..*self }.contents();
-        let mut result = ResultJson {
-            snapshot_diff,
-            hazards: self.hazards_json(),
-            sinks: outcome.rows.iter().map(|rows| SinkJson::new(rows, outcome, &names)).collect(),
-            ..ResultJson::new(&page, Some(outcome.seed))
-        };
-        result.passed &= snapshot_diff.is_empty();
-        result.document(&OutcomeJson::new(outcome, &names).with_script(self.scenario))
+impl<'a> Report<'a> {
+    pub(crate) fn describe(&self, result: &mut ResultJson<'a>) {
+        result.hazards = self.hazards_json();
+        result.sinks = self.outcome.rows.iter().map(|rows| self.sink_json(rows)).collect();
     }
 
-    fn hazards_json(&self) -> Vec<HazardJson<'_>> {
+    fn sink_json(&self, rows: &SinkRows) -> SinkJson {
+        let comparison = self.outcome.checks.iter().find(|facts| {
+            facts.check == CheckKind::ExpectedRows && facts.subject.as_ref() == Some(&rows.sink)
+        });
+        let skipped = comparison.and_then(|facts| facts.skipped.as_ref());
+        SinkJson {
+            name: rows.sink.to_string(),
+            columns: rows.fields.iter().map(field_json).collect(),
+            expected_rows_skipped: skipped.map(|why| self.names().skip_reason(why)),
+        }
+    }
+
+    fn hazards_json(&self) -> Vec<HazardJson<'a>> {
         let mut hazards = Vec::new();
         for result in &self.outcome.results {
             for deviation in &result.deviations {
@@ -43,4 +49,25 @@ impl Report<'_> {
         }
         hazards
     }
+}
+
+fn field_json(RowField { name, sql_type }: &RowField) -> ColumnJson {
+    match sql_type.as_deref().map(parse_type) {
+        Some(Ok(ty)) => column_json(name, ty),
+        _ => ColumnJson { name: name.clone(), sql_type: sql_type.clone(), parts: Vec::new() },
+    }
+}
+
+fn column_json(name: &str, ty: SqlType) -> ColumnJson {
+    let (sql_type, parts) = match ty {
+        SqlType::Array(element) => ("ARRAY".into(), vec![column_json("element", *element)]),
+        SqlType::Map((key, value)) => {
+            ("MAP".into(), vec![column_json("key", *key), column_json("value", *value)])
+        }
+        SqlType::Row(row) => {
+            ("ROW".into(), row.fields.iter().map(|(name, ty)| column_json(name, *ty)).collect())
+        }
+        scalar => (scalar.to_string(), Vec::new()),
+    };
+    ColumnJson { name: name.into(), sql_type: Some(sql_type), parts }
 }

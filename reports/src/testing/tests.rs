@@ -5,12 +5,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::process::Command;
 
-use clap::Parser;
 use stormglass_scenarios::catalog;
 use stormglass_studies::failure::case::Case;
 
 use super::REPLAY;
-use crate::cli::{self, Cli, ExitStatus};
+use crate::cli::{self, ExitStatus};
 use crate::files;
 use crate::prelude::*;
 
@@ -80,7 +79,7 @@ fn a_missed_threshold_fails_a_run_its_case_and_a_campaign() {
     let cli = ["stormglass", "campaign", "word-count", "--seeds", "2", "--set", SMALL[0], "--set"];
     let cli = cli.map(OsString::from).into_iter().chain([thresholds.into(), "--out".into()]);
     let cli = cli.chain([results.into(), "--junit".into(), junit.clone().into()]);
-    let campaign = cli::execute(&Cli::parse_from(cli).command, &Registry::default()).unwrap();
+    let campaign = cli::execute(cli, &Registry::default()).unwrap();
     assert_eq!(campaign.exit, ExitStatus::Broken);
     let (page, junit) = (campaign.text, files::read(&junit).unwrap());
     assert!(page.contains("threshold of latency.p99 without faults, in 2 of 2 runs"), "{page}");

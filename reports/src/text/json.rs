@@ -11,8 +11,6 @@ use stormglass_verdict::finding::{Finding, Violation, Witness};
 use crate::text::facts;
 use crate::text::words::Names;
 
-pub(crate) mod versioned;
-
 /// JSON form of a run's outcome and verdict.
 #[derive(Debug, Serialize)]
 pub struct OutcomeJson<'a> {

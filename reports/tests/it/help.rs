@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::process::Command;
 
-use clap::Parser;
 use stormglass::cli::{Cli, HELP, definition};
 
 use crate::flink::imports;
@@ -74,7 +73,8 @@ fn each_command_has_an_example_that_parses() {
         let lines = Vec::from_iter(command.examples.iter().map(|example| words(example.arguments)));
         assert!(lines.iter().any(|line| line[1] == command.name), "{}", command.name);
         for line in lines {
-            Cli::try_parse_from(&line).unwrap_or_else(|error| panic!("{line:?}: {error}"));
+            let parsed = definition("stormglass").try_get_matches_from(&line);
+            parsed.unwrap_or_else(|error| panic!("{line:?}: {error}"));
         }
     }
 }

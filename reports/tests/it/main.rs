@@ -7,6 +7,7 @@ mod explain;
 mod exports;
 mod flink;
 mod help;
+mod kinds;
 mod pages;
 mod panics;
 mod program;

@@ -3,7 +3,7 @@
 
 use std::ffi::OsString;
 
-use stormglass::cli::{Cli, ExitStatus, execute, with_arguments};
+use stormglass::cli::{ExitStatus, execute, with_arguments};
 use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
@@ -52,8 +52,7 @@ fn a_bolt_that_panics_breaks_an_invariant() {
     let registry = Registry::default().with("panics", panics);
     let mut arguments = arguments(&folder, "panics");
     arguments.extend(["--case".into(), folder.path("it.case.json").into()]);
-    let cli: Cli = clap::Parser::parse_from(arguments);
-    let page = execute(&cli.command, &registry).unwrap();
+    let page = execute(arguments, &registry).unwrap();
     assert_eq!(page.exit, ExitStatus::Broken);
     for part in ["no-panic", "this bolt cannot spell", "spell[0]", "p0@", "seed 0"] {
         assert!(page.text.contains(part), "`{part}` is not in:\n{}", page.text);

@@ -8,6 +8,7 @@ use stormglass_format::allowance::{Allowance, FateRule};
 use stormglass_sim::settings::check_range;
 use stormglass_sim::time::Span;
 
+use crate::platform::Platform;
 use crate::rows::Shape;
 
 /// The earliest wall clock of a JVM at the start of a run: 2026-01-01, in milliseconds since 1970.
@@ -72,16 +73,7 @@ pub struct ProgramJob {
     pub printed: Option<String>,
     /// Replaces [`Timing::quiet`].
     pub quiet_millis: Option<u64>,
-    /// Set if the jar submits a topology. The instances are then its workers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub storm: Option<StormOptions>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct StormOptions {
-    /// Number of tuples after which a task of a spout is stopped.
-    pub tuples: u64,
+    pub platform: Platform,
 }
 
 /// The lengths of the phases of a run.
@@ -124,7 +116,9 @@ impl ProgramJob {
         self.allowed.iter().try_for_each(|entry| check_allowance(entry))?;
         // The last instance runs the `main` of a topology.
         check_range("instances", self.instances as u64, 1..=MAX_INSTANCES as u64 - 1)?;
-        check_range("tuples", self.storm.as_ref().map_or(1, |storm| storm.tuples), 1..=10_000)?;
+        if let Platform::Storm { tuples } = self.platform {
+            check_range("tuples", tuples, 1..=10_000)?;
+        }
         check_range("partitions", self.partitions, 1..=1_000)?;
         let quiet = self.quiet_millis.unwrap_or(1);
         Ok(check_range("quiet-millis", quiet, 1..=MAX_QUIET.as_millis() as u64)?)
@@ -147,11 +141,9 @@ impl ProgramJob {
 
     /// On the virtual clock, the times outlast Kafka's default timeouts. Real time is dearer.
     pub fn timing(&self) -> Timing {
-        let seconds = match (&self.storm, self.is_repeatable()) {
-            // The input is over before the first tuple can time out.
-            (Some(_), _) => [120, 20, 70, 65, 420],
-            (None, true) => [120, 60, 70, 65, 420],
-            (None, false) => [40, 8, 12, 5, 75],
+        let seconds = match self.is_repeatable() {
+            true => [120, self.platform.rules().input_seconds, 70, 65, 420],
+            false => [40, 8, 12, 5, 75],
         };
         let [startup, input, outage, quiet, patience] = seconds.map(Span::secs);
         let quiet = self.quiet_millis.map_or(quiet, Span::millis);

@@ -5,7 +5,7 @@
 //!   it is `quiet`. Its [`outcome`] has the history, and the [`rows`] that a reader sees.
 //! * Runs without faults give the [`reference`](mod@reference): how each sink is compared.
 //! * [`judge`] compares a run with it, and finds the [`cause`] of a difference in the requests.
-//! * A topology of [`storm`] is such a program too, and also has an account of its tuples.
+//! * The [`platform`] of a job is Kafka or [`storm`], which also has an account of its tuples.
 //! * A [`testbed`] does all this for one job, and shrinks a failure.
 
 #![cfg(feature = "kafka")]
@@ -17,6 +17,7 @@ pub mod judge;
 mod network;
 pub mod outcome;
 pub mod plan;
+pub mod platform;
 mod quiet;
 pub mod reference;
 pub mod rows;

@@ -13,24 +13,17 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::job::{MAX_INSTANCES, ProgramJob};
 use crate::outcome::ProgramOutcome;
+use crate::platform::{KAFKA, STORM};
 
 /// The target that stands for the first instance that passes the point, or that runs.
 const ANY: &str = "any";
-/// The faults that a Kafka application supports.
-pub const KAFKA_FAULTS: &[FaultKind] =
-    &[Crash, WipeAndRejoin, Pause, Isolate, BreakConnections, Command];
-/// The faults that a Storm topology supports. `crash` stands for `crash-machine` there.
-pub const STORM_FAULTS: &[FaultKind] = &[Crash, CrashMachine, Pause, Isolate, BreakConnections];
 /// `SIGTERM` and a new start; a further instance; `SIGTERM` without a new start.
 pub(crate) const STOP: &str = "stop";
 pub(crate) const ADD: &str = "add";
 pub(crate) const REMOVE: &str = "remove";
 /// The last two are rare: they need a rebalance.
 const POINTS: [&str; 6] = ["produce", "fetch", "commit", "end-transaction", "join", "sync"];
-/// A component emits a tuple, a bolt acks one, Trident has updated a state, or a worker writes to
-/// ZooKeeper or to a state provider.
-pub(crate) const STORM_POINTS: [&str; 4] = ["emit", "ack", "update", "store"];
-/// The first of these points after an idle time is the spout's. So a fault may let some pass.
+/// The first of Storm's points after an idle time is the spout's. So a fault may let some pass.
 const MAX_NTH: u64 = 4;
 /// The kinds and commands that seeds draw.
 const DRAWN: [(FaultKind, &str); 9] = [
@@ -96,10 +89,10 @@ fn read_faults<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<ProtocolFault>,
 /// # Errors
 /// As [`read_fault`].
 pub fn parse_fault(text: &str) -> Result<ProtocolFault, String> {
-    read_fault(&text.into(), &[KAFKA_FAULTS, &[CrashMachine]].concat())
+    read_fault(&text.into(), &[KAFKA.faults, &[STORM.crash]].concat())
 }
 
-/// Reads a `[[fault]]` table or a fault line. `kinds` is [`KAFKA_FAULTS`] or [`STORM_FAULTS`].
+/// Reads a `[[fault]]` table or a fault line. `kinds` are those of its platform.
 ///
 /// # Errors
 /// If a key or value is invalid, or an application does not support the fault.
@@ -116,7 +109,7 @@ pub fn read_fault(written: &TreeNode, kinds: &[FaultKind]) -> Result<ProtocolFau
     fault
         .point
         .iter()
-        .try_for_each(|point| check(point, &[&POINTS[..], &STORM_POINTS].concat(), "points"))?;
+        .try_for_each(|point| check(point, &[&POINTS[..], STORM.points].concat(), "points"))?;
     check(&fault.peers, &["all"], "peers")?;
     if fault.kind == Command {
         check(&fault.command, &[STOP, ADD, REMOVE], "commands")?;
@@ -147,13 +140,6 @@ pub(crate) fn point(event: &BrokerEvent) -> Option<&'static str> {
     }
 }
 
-impl ProgramJob {
-    /// Returns the faults that this job supports.
-    pub fn fault_kinds(&self) -> &'static [FaultKind] {
-        if self.storm.is_some() { STORM_FAULTS } else { KAFKA_FAULTS }
-    }
-}
-
 impl ProgramPlan {
     /// Returns the plan of a seed without faults.
     pub(crate) fn calm(job: &ProgramJob, seed: u64) -> ProgramPlan {
@@ -179,10 +165,10 @@ impl ProgramPlan {
         }
         for fault in &self.faults {
             // A case is read before the kind of its job is known.
-            read_fault(&fault.to_string().into(), job.fault_kinds())?;
+            read_fault(&fault.to_string().into(), job.platform.rules().faults)?;
             if let Some(point) = fault.point.as_deref()
-                && job.storm.is_none()
-                && STORM_POINTS.contains(&point)
+                && !POINTS.contains(&point)
+                && !job.platform.rules().points.contains(&point)
             {
                 return Err(format!(
                     "fault `{fault}`: only a Storm topology has the point `{point}`"
@@ -211,16 +197,18 @@ impl ProgramPlan {
         let window = busy.unwrap_or(timing.input).clamp(Span::millis(10), timing.input);
         let mut kinds = DRAWN.to_vec();
         kinds.retain(|(_, command)| !job.has_fixed_port() || ![ADD, REMOVE].contains(command));
-        kinds.retain(|(kind, _)| job.fault_kinds().contains(kind));
+        kinds.retain(|(kind, _)| job.platform.rules().faults.contains(kind));
         let first_kind = kinds[seed as usize % ENUMERATED_KINDS];
         // After orderly faults no record need come again, so that sums are compared too.
         kinds.retain(|(kind, _)| first_kind.1 != STOP || *kind == Command);
         let all = Vec::from_iter(calm.points.iter().copied());
         let frequent = Vec::from_iter(all.iter().copied().filter(|it| !POINTS[4..].contains(it)));
         let mut faults = Vec::new();
-        // A spout that starts again often replays all, which hides the losses of earlier faults.
-        let count =
-            if job.storm.is_some() { random.between(1, FAULTS_PER_SEED) } else { FAULTS_PER_SEED };
+        let count = if job.platform.rules().varies_fault_count {
+            random.between(1, FAULTS_PER_SEED)
+        } else {
+            FAULTS_PER_SEED
+        };
         for number in 0..count {
             let ((kind, command), point) = if number == 0 {
                 let pair = (seed % (ENUMERATED_KINDS * frequent.len().max(1)) as u64) as usize;
@@ -240,7 +228,7 @@ impl ProgramPlan {
             };
             fault.command = command.to_string();
             fault.point = point.map(ToString::to_string);
-            if point.is_some_and(|point| STORM_POINTS.contains(point)) {
+            if point.is_some_and(|point| STORM.points.contains(point)) {
                 fault.nth = random.between(1, MAX_NTH);
             }
             match point {

@@ -35,7 +35,7 @@ pub struct ReferenceRuns {
 impl ReferenceRuns {
     /// Returns the plans, in the order of the fields.
     pub(crate) fn plans(job: &ProgramJob, is_in_step: bool) -> [ProgramPlan; 5] {
-        let instances = if job.storm.is_some() { job.instances } else { 1 };
+        let instances = if job.platform.rules().is_traced { job.instances } else { 1 };
         let even = ProgramPlan { instances, is_in_step, ..ProgramPlan::calm(job, 0) };
         [
             even.clone(),
@@ -122,7 +122,7 @@ impl Reference {
         // A spout that makes up its tuples need not make the same ones after a restart.
         // Without acks, rows can be both lost and repeated.
         let has_promise = job.guarantee.is_some() || runs.even.trace.iter().all(Trace::replays);
-        let has_input = job.storm.is_none() || !job.inputs.is_empty();
+        let has_input = !job.platform.rules().is_traced || !job.inputs.is_empty();
         let sinks = runs.even.sinks.keys().filter(|_| has_input && has_promise);
         for sink in sinks.filter(|sink| !job.ignored.contains(sink)) {
             match learn_sink(job, sink, &runs) {

@@ -9,13 +9,14 @@ use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_sim::hash::{Digest, Mixer};
 use stormglass_sim::time::{Instant, Span};
 
-use self::storm::{HUB, SUBMITTER, StormCluster};
-use self::supervisor::{ArmedFault, InstanceState};
+use self::storm::{HUB, StormCluster, StormSupervisor};
+use self::supervisor::{ArmedFault, InstanceState, KafkaSupervisor, Supervisor};
 use crate::input::{self, InputRecord};
 use crate::job::{MAX_INSTANCES, ProgramJob};
 use crate::network::{Network, Segment, Side};
 use crate::outcome::{EFFECTS, Ending, HistoryEntry, ProgramEvent, ProgramOutcome, Standing};
 use crate::plan::{self, ProgramPlan};
+use crate::platform::Platform;
 use crate::quiet::{CHANGELOG, Progress, partitions_of};
 use crate::rows::{self, Row};
 
@@ -93,6 +94,7 @@ pub(crate) struct Run<'a> {
     members: Vec<(String, String, usize)>,
     armed: Vec<ArmedFault>,
     progress: Progress,
+    supervisor: &'static dyn Supervisor,
     storm: StormCluster,
     has_input_begun: bool,
     /// Number of records of the input that have been scheduled.
@@ -147,6 +149,10 @@ impl<'a> Run<'a> {
             members: Vec::new(),
             armed: Vec::new(),
             progress: Progress::default(),
+            supervisor: match job.platform {
+                Platform::Kafka => &KafkaSupervisor,
+                Platform::Storm { .. } => &StormSupervisor,
+            },
             storm: StormCluster::default(),
             has_input_begun: false,
             fed: 0,
@@ -175,10 +181,7 @@ impl<'a> Run<'a> {
     }
 
     pub(crate) fn complete(mut self) -> ProgramOutcome {
-        match self.job.storm {
-            Some(_) => self.start(SUBMITTER, false),
-            None => (0..self.plan.instances).for_each(|instance| self.start(instance, false)),
-        }
+        self.supervisor.launch(&mut self);
         self.schedule(CHECK_INTERVAL, Action::Check);
         while self.ending.is_none() {
             if let Err(reason) = self.step() {
@@ -284,10 +287,9 @@ impl<'a> Run<'a> {
                 self.network.send(Side::Instance(self.owners[&connection].0), connection, None);
             }
             InstanceEvent::Observed { instance, json } => self.on_observed(instance, &json)?,
-            InstanceEvent::Exited { instance, status } if self.job.storm.is_some() => {
-                self.on_storm_exit(instance, status);
+            InstanceEvent::Exited { instance, status } => {
+                self.supervisor.on_exit(self, instance, status)
             }
-            InstanceEvent::Exited { instance, status } => self.on_exit(instance, status),
             InstanceEvent::Printed { instance, line } => self.on_printed(instance, line),
             InstanceEvent::TookSetting(name) => _ = self.record.taken_settings.insert(name),
         }
@@ -379,11 +381,8 @@ impl<'a> Run<'a> {
             if self.now().since(self.progress.advanced) >= self.job.timing().patience {
                 self.ending = Some(Ending::Stalled);
             }
-        } else if self.ending.is_none() && self.job.storm.is_some() {
-            self.ending = self.storm_ending();
         } else if self.ending.is_none() {
-            let standing = || (self.expectation)(&self.outcome());
-            self.ending = self.progress.ending(self.job, &self.broker, self.now(), standing);
+            self.ending = self.supervisor.ending(self);
         }
     }
 
@@ -450,7 +449,7 @@ impl<'a> Run<'a> {
         (outcome.ending, outcome.ended) = (self.ending.clone().unwrap_or_default(), self.now());
         (outcome.sinks, outcome.has_whole_keys) = (self.sinks(), self.has_whole_keys());
         outcome.missing_topics.retain(|topic| self.broker.topics().topic(&topic.into()).is_err());
-        outcome.trace = self.job.storm.as_ref().map(|_| self.storm.trace(self.now()));
+        outcome.trace = self.job.platform.rules().is_traced.then(|| self.storm.trace(self.now()));
         if !self.input.is_empty() {
             outcome.sinks.extend(outcome.trace.iter().flat_map(|trace| trace.states()));
         }

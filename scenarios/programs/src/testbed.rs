@@ -133,8 +133,8 @@ impl Testbed {
         jobs: usize,
         on_line: OnLine<'_>,
     ) -> Result<Testbed, Unprepared> {
-        let input = input::read(&job.inputs)?;
-        if input.is_empty() && job.storm.is_none() {
+        let (input, is_traced) = (input::read(&job.inputs)?, job.platform.rules().is_traced);
+        if input.is_empty() && !is_traced {
             return Err("the input has no record; name a file with --input TOPIC=FILE".to_string())?;
         }
         job.check()?;
@@ -146,14 +146,14 @@ impl Testbed {
         }
         let jvms = match &job.executable {
             Executable::Jar { class_path, class, open_folders, .. } => {
-                Some(JvmPool::new(class_path, class.as_deref(), open_folders, job.storm.is_some())?)
+                Some(JvmPool::new(class_path, class.as_deref(), open_folders, is_traced)?)
             }
             Executable::Command { .. } => None,
         };
         let launcher = Launcher { input, jvms };
         let mut reference = launcher.learn(&job, false, jobs, on_line)?;
         // In real time, the waits for commits would take many minutes.
-        if reference.needs_steps() && job.is_repeatable() && job.storm.is_none() {
+        if reference.needs_steps() && job.is_repeatable() && !is_traced {
             match launcher.learn(&job, true, jobs, &|_, _, _| {}) {
                 Ok(in_step) if in_step.unstable.len() <= reference.unstable.len() => {
                     reference = in_step;
@@ -163,7 +163,7 @@ impl Testbed {
                 Err(invalid) => return Err(invalid),
             }
         }
-        if reference.rules.is_empty() && job.storm.is_none() {
+        if reference.rules.is_empty() && !is_traced {
             let mut unfit = reference.judge(reference.run.clone());
             unfit.doubt.get_or_insert(Doubt::NoOutput);
             return Err(Unprepared::Unfit(Box::new(unfit)));
@@ -183,10 +183,9 @@ impl Testbed {
             Some(faults) => ProgramPlan { faults: faults.to_vec(), ..calm },
             None => calm.draw(&self.job, &self.reference.run),
         };
-        // A Storm worker crashes only with its machine, and reports name the fault that happens.
         for fault in &mut plan.faults {
-            if self.job.storm.is_some() && fault.kind == FaultKind::Crash {
-                fault.kind = FaultKind::CrashMachine;
+            if fault.kind == FaultKind::Crash {
+                fault.kind = self.job.platform.rules().crash;
             }
         }
         plan

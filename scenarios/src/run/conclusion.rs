@@ -104,10 +104,8 @@ pub(super) fn outcome(
     if let Some(topic) = &setup.topic {
         outcome.children.add_run(&topic.children);
     }
-    let observer = cluster.world.watcher();
-    let (checkers, recorder) = (&observer.checkers, observer.rows.as_deref());
-    let mut ended = EndedRun { setup, checkers, recorder, late_rows: Vec::new() };
-    if let Some(host) = &observer.host {
+    let mut ended = EndedRun { cluster, late_rows: Vec::new() };
+    if let Some(host) = &cluster.world.watcher().host {
         host.check(&mut ended, &mut outcome);
     }
     for rows in outcome.rows.iter_mut().filter(|_| setup.record.rows == RowRecording::All) {

@@ -11,12 +11,12 @@ use stormglass_format::host::JobLoader;
 use stormglass_sim::watch::Stamp;
 use stormglass_topologies::Registry;
 
+use super::cluster::SimulatedCluster;
 use super::savepoint::{Savepoint, start_effects};
 use super::setup::Setup;
-use crate::checkers::Checkers;
 use crate::outcome::fates::Fate;
 use crate::outcome::journal::Journal;
-use crate::outcome::rows::{RowRecorder, SinkRows};
+use crate::outcome::rows::SinkRows;
 use crate::outcome::{RunOutcome, UpgradedState, Why};
 
 /// Executes a part of a job outside the simulator, in lock step with its tasks.
@@ -112,30 +112,32 @@ pub struct HostedOperators {
 
 /// A run at its end, as its host sees it.
 pub struct EndedRun<'a> {
-    pub setup: &'a Setup,
-    pub(super) checkers: &'a Checkers,
-    pub(super) recorder: Option<&'a RowRecorder>,
+    pub(super) cluster: &'a SimulatedCluster,
     /// The late rows that hosted operators have dropped. The host adds them.
     pub late_rows: Vec<Fate>,
 }
 
 impl<'a> EndedRun<'a> {
+    pub fn setup(&self) -> &'a Setup {
+        &self.cluster.setup
+    }
+
     /// Whether the job has processed all its input.
     pub fn is_complete(&self) -> bool {
-        self.checkers.is_complete()
+        self.cluster.world.watcher().checkers.is_complete()
     }
 
     pub fn rows(&self) -> Vec<SinkRows> {
-        self.recorder.map_or(Vec::new(), RowRecorder::rows)
+        self.cluster.rows()
     }
 
     pub fn upstream(&self, sink: &'a Component) -> Vec<&'a Component> {
-        self.checkers.dataflow.upstream(sink).collect()
+        self.cluster.world.watcher().checkers.dataflow.upstream(sink).collect()
     }
 
     /// Adds the effects that follow from the ways in which an upgrade has stopped and started.
     pub fn add_start_effects(&self, states: &mut Vec<UpgradedState>) {
-        if let Some(old) = self.setup.old_run() {
+        if let Some(old) = self.setup().old_run() {
             start_effects::add_to(states, &old.effects);
         }
     }

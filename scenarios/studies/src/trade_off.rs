@@ -72,6 +72,26 @@ pub fn assumed_cost(job: &Scenario) -> Option<Override> {
     (is_free && job.recovery.takes_checkpoints()).then(|| Override::at(&key, span(MIN_STANDSTILL)))
 }
 
+/// Returns the keys that set the interval of a job's mechanism, and the timeout that limits it.
+///
+/// # Errors
+/// If the mechanism has no interval.
+pub fn interval_keys(job: &Scenario) -> Result<(&'static str, Span), Diagnostic> {
+    let transactions = job.sink.transaction_timeout;
+    Ok(match job.recovery {
+        RecoveryMechanism::Changelog => ("changelog.commit-interval", transactions),
+        RecoveryMechanism::StatefulBolts => ("checkpoint.interval", job.acking.message_timeout),
+        other if !other.takes_checkpoints() => {
+            let message = format!("recovery = \"{}\" has no interval to vary", other.name());
+            return Err(
+                Diagnostic::new(&job.name, message).help("try --figure recovery-by-mechanism")
+            );
+        }
+        _ if job.checkpoint.adaptive.is_none() => ("checkpoint.interval", transactions),
+        _ => ("checkpoint.interval+checkpoint.adaptive.min+checkpoint.adaptive.max", transactions),
+    })
+}
+
 impl FailoverStudy<'_> {
     /// Chooses intervals in equal ratios, around the job's own and the one that should cost least.
     ///
@@ -79,20 +99,7 @@ impl FailoverStudy<'_> {
     /// If the job's mechanism has no interval, or the job does not keep up at any.
     pub fn intervals(&self, job: &Scenario, mtbf: Span) -> Result<GridAxis, Diagnostic> {
         let refusal = |message: String| Diagnostic::new(&job.name, message);
-        let transactions = job.sink.transaction_timeout;
-        let (keys, timeout) = match job.recovery {
-            RecoveryMechanism::Changelog => ("changelog.commit-interval", transactions),
-            RecoveryMechanism::StatefulBolts => ("checkpoint.interval", job.acking.message_timeout),
-            other if !other.takes_checkpoints() => {
-                let message = format!("recovery = \"{}\" has no interval to vary", other.name());
-                return Err(refusal(message).help("try --figure recovery-by-mechanism"));
-            }
-            _ if job.checkpoint.adaptive.is_none() => ("checkpoint.interval", transactions),
-            _ => (
-                "checkpoint.interval+checkpoint.adaptive.min+checkpoint.adaptive.max",
-                transactions,
-            ),
-        };
+        let (keys, timeout) = interval_keys(job)?;
         let spare = 1.0 - peak_load(job);
         if spare < MIN_SPARE {
             let problem = refusal("the job has no time to catch up, at any interval".into());

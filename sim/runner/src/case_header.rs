@@ -1,8 +1,8 @@
 //! The header of a case file.
 //!
-//! A case file of a stream job or of a protocol is one JSON object. Its first keys are the header:
-//! the version of the format, and the result that the run had. All other keys are the input of the
-//! run, such as its seed and its faults, and belong to the subject.
+//! A case file of any kind of job is one JSON object. Its first keys are the header: the version of
+//! the format, the kind, and the result that the run had. All other keys are the input of the run,
+//! such as its seed and its faults, and belong to the kind.
 
 use serde_json::{Map, Value};
 
@@ -14,6 +14,8 @@ pub const PROGRAM: &str = concat!("stormglass ", env!("CARGO_PKG_VERSION"));
 /// The result that a run had when its case was saved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CaseHeader {
+    /// The kind of job, such as `sql` or `protocol`.
+    pub kind: String,
     /// The program that wrote the case; for information only.
     pub program: String,
     pub digest: String,
@@ -24,15 +26,15 @@ pub struct CaseHeader {
 }
 
 impl CaseHeader {
-    pub fn new(digest: String, verdict: &str, invariant: Option<&str>) -> CaseHeader {
+    pub fn new(kind: &str, digest: String, verdict: &str, invariant: Option<&str>) -> CaseHeader {
         let (verdict, invariant) = (verdict.to_string(), invariant.map(String::from));
-        CaseHeader { program: PROGRAM.to_string(), digest, verdict, invariant }
+        CaseHeader { kind: kind.into(), program: PROGRAM.to_string(), digest, verdict, invariant }
     }
 
     /// Returns the text of a case file. `input` is an indented JSON object with at least one key.
     pub fn to_json(&self, input: &str) -> String {
-        let CaseHeader { program, digest, verdict, invariant } = self;
-        let keys = [("program", program), ("digest", digest), ("verdict", verdict)];
+        let CaseHeader { kind, program, digest, verdict, invariant } = self;
+        let keys = [("kind", kind), ("program", program), ("digest", digest), ("verdict", verdict)];
         let keys = keys.into_iter().chain(invariant.iter().map(|name| ("law", name)));
         let lines: String =
             keys.map(|(key, text)| format!("\n  \"{key}\": {},", Value::from(&**text))).collect();
@@ -57,14 +59,17 @@ impl CaseHeader {
             }
             None => return Err("this is not a case: it has no `version`".to_string()),
         }
+        // Cases from before the key `kind` have one of these keys, or are of a scenario.
+        let older_kind = ["protocol", "finding"].into_iter().find(|key| keys.contains_key(*key));
         let mut optional = |key: &str| {
             let value = keys.remove(key).unwrap_or_default();
             serde_json::from_value::<Option<String>>(value)
                 .map_err(|error| format!("`{key}`: {error}"))
         };
+        let kind = optional("kind")?.unwrap_or(older_kind.unwrap_or("scenario").into());
         let invariant = optional("law")?;
         let mut text = |key| optional(key)?.ok_or(format!("`{key}` is missing"));
         let (program, digest, verdict) = (text("program")?, text("digest")?, text("verdict")?);
-        Ok((CaseHeader { program, digest, verdict, invariant }, keys))
+        Ok((CaseHeader { kind, program, digest, verdict, invariant }, keys))
     }
 }

@@ -1,5 +1,6 @@
-//! Arguments of `campaign` and `merge` that do not depend on the subject.
+//! Arguments of `campaign` and `merge`.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -7,11 +8,24 @@ use clap::Args;
 use stormglass_runner::parallel::Shard;
 use stormglass_sim::units::Share;
 
+use crate::command::options::FaultOption;
 use crate::help::heading;
 use crate::values;
 
 #[derive(Clone, Debug, Args)]
-pub struct CampaignOptions {
+pub struct CampaignArgs {
+    /// Jobs, as for `run` [default: that of stormglass.toml, or else the general catalog]
+    #[arg(value_name = "JOB")]
+    pub scenarios: Vec<String>,
+    /// Seeds of each job: N or A..B [default: 100; application: 20; catalog: 10]
+    ///
+    /// A..=B includes B. commit:HASH+N and day:2026-12-31+N are N seeds derived from a commit or a
+    /// date.
+    #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
+    #[arg(help_heading = heading::FAULTS)]
+    pub seeds: Option<Range<u64>>,
+    #[command(flatten)]
+    faults: FaultOption,
     /// Parallel runs [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
     #[arg(help_heading = heading::EXECUTION)]
@@ -63,6 +77,9 @@ pub struct ReportArgs {
     /// Also write the results as JUnit XML
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
+    /// Also write the results as a page for a browser
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
+    pub html: Option<PathBuf>,
     /// Show how often each fault hit each protocol phase, and which rare events occurred
     #[arg(long, conflicts_with = "json", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub coverage: bool,

@@ -5,39 +5,64 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Instant;
 
-use super::args::CampaignOptions;
+use super::args::{CampaignArgs, ReportArgs};
 use super::failures::Reproducer;
 use super::folder::{self, RunFolder};
 use super::limits::Limits;
 use super::manifest::CampaignManifest;
+use super::results::JobResults;
 use super::row::RunRow;
-use super::subject::{Subject, SubjectResults};
 use super::{job_count, page};
+use crate::command::kinds::Kinds;
+use crate::command::options::{Options, OutputOptions};
+use crate::command::output::RunReport;
 use crate::exit::{CommandError, CommandResult};
+use crate::job::Job;
 use crate::progress::Progress;
 use crate::shell;
 use crate::stderr::note;
 
-#[derive(Debug)]
-pub struct CampaignCommand<'a> {
-    pub options: &'a CampaignOptions,
-    /// Seeds of each subject.
-    pub seeds: Range<u64>,
-    pub bugs: Vec<String>,
-    /// The arguments that name the subjects, with their settings and planted bugs.
-    pub subject_arguments: Vec<String>,
+/// Runs the seeds of each job, and shrinks and reports each kind of failure.
+pub(crate) fn campaign(
+    args: &CampaignArgs,
+    kinds: &Kinds,
+    options: &Options,
+) -> Result<CommandResult, CommandError> {
+    let names = if args.scenarios.is_empty() { &[String::new()] } else { &args.scenarios[..] };
+    // Open all jobs before running any, so that errors are reported at once.
+    let mut jobs = Vec::new();
+    for name in names {
+        jobs.extend(kinds.open(name, options)?);
+    }
+    let default_seeds = jobs.iter().map(|job| job.campaign_size().seeds).min().unwrap_or(0);
+    let seeds = args.seeds.clone().unwrap_or(0..default_seeds);
+    for job in &jobs {
+        if let Some(run) = job.prepare(seeds.start)? {
+            let ReportArgs { json, junit, html, .. } = args.report.clone();
+            let command = shell::command(&job.run_arguments(seeds.start));
+            return RunReport { name: job.name(), run, command, reproduction: None }
+                .finish(&OutputOptions { json, junit, html, ..OutputOptions::default() });
+        }
+    }
+    let bugs = Vec::from_iter(BTreeSet::from_iter(options.values("bugs")));
+    Campaign { options: args, seeds, bugs, job_words: options.job_words() }.run(jobs)
 }
 
-impl CampaignCommand<'_> {
-    /// Runs the seeds of each subject, and shrinks and reports each kind of failure.
-    ///
-    /// # Errors
-    /// If a run cannot be set up, or the run folder belongs to another campaign.
-    pub fn run(&self, subjects: Vec<Box<dyn Subject>>) -> Result<CommandResult, CommandError> {
+struct Campaign<'a> {
+    options: &'a CampaignArgs,
+    /// Seeds of each job.
+    seeds: Range<u64>,
+    bugs: Vec<String>,
+    /// The arguments that name the jobs, with their settings and planted bugs.
+    job_words: Vec<String>,
+}
+
+impl Campaign<'_> {
+    fn run(&self, jobs: Vec<Box<dyn Job>>) -> Result<CommandResult, CommandError> {
         let options = self.options;
         let wanted = options.shard.count(&self.seeds);
-        let new = |subject| SubjectResults::new(subject, format!("{:?}", self.seeds), wanted);
-        let mut all_results = Vec::from_iter(subjects.into_iter().map(new));
+        let new = |job| JobResults::new(job, format!("{:?}", self.seeds), wanted);
+        let mut all_results = Vec::from_iter(jobs.into_iter().map(new));
         all_results.iter_mut().for_each(|results| results.tally.is_shard = options.shard.total > 1);
         let path = options.out.as_deref().or(options.resume.as_deref());
         let mut folder = path.map(|path| self.open_folder(path, &mut all_results)).transpose()?;
@@ -50,6 +75,7 @@ impl CampaignCommand<'_> {
         let reproducer = Reproducer {
             bugs: &self.bugs,
             folder: path,
+            shards: &[],
             shrinks: !options.report.no_shrink,
             jobs: job_count(options.jobs),
             is_interrupted: &|| limits.is_interrupted(),
@@ -72,11 +98,11 @@ impl CampaignCommand<'_> {
     fn open_folder(
         &self,
         path: &Path,
-        all_results: &mut [SubjectResults],
+        all_results: &mut [JobResults],
     ) -> Result<RunFolder, CommandError> {
         let saved =
-            all_results.iter().map(|results| results.subject.saved()).collect::<Result<_, _>>()?;
-        let names = BTreeSet::from_iter(all_results.iter().map(|results| results.subject.name()));
+            all_results.iter().map(|results| results.job.saved()).collect::<Result<_, _>>()?;
+        let names = BTreeSet::from_iter(all_results.iter().map(|results| results.job.name()));
         if names.len() < all_results.len() {
             let help = "give one of them another `name`";
             return Err(format!("two of the scenarios have the same name\nhelp: {help}").into());
@@ -93,17 +119,18 @@ impl CampaignCommand<'_> {
         }
         let folder = RunFolder::resume(path, &manifest, |row| {
             let is_requested = self.seeds.contains(&row.seed) && shard.contains(row.seed);
-            if is_requested { SubjectResults::add(all_results, row) } else { Ok(()) }
+            if is_requested { JobResults::add(all_results, row) } else { Ok(()) }
         })?;
         let recorded: usize = all_results.iter().map(|results| results.seeds.len()).sum();
         if recorded > 0 {
             note!("{}: resuming, {recorded} runs already recorded", path.display());
-            SubjectResults::add_times(all_results, path)?;
+            JobResults::add_times(all_results, path)?;
         }
         // Repeat the last stored run, to notice a change of the code since then.
-        for SubjectResults { subject, last_row, .. } in all_results {
+        for JobResults { job, last_row, .. } in all_results {
             if let Some(last) = last_row
-                && subject.run(last.seed)? != *last
+                && !last.digest.is_empty()
+                && job.row(last.seed)? != *last
             {
                 return Err(folder::changed_result::<CampaignManifest>(last));
             }
@@ -114,22 +141,21 @@ impl CampaignCommand<'_> {
     /// Runs the requested seeds that have no stored row.
     fn run_pending(
         &self,
-        all_results: &mut [SubjectResults],
+        all_results: &mut [JobResults],
         mut folder: Option<&mut RunFolder>,
         limits: &mut Limits,
     ) -> Result<(), CommandError> {
-        let pending = |results: &SubjectResults| results.tally.wanted - results.tally.runs;
-        let name = if let [one] = &*all_results { one.subject.name() } else { "campaign" };
+        let pending = |results: &JobResults| results.tally.wanted - results.tally.runs;
+        let name = if let [one] = &*all_results { one.job.name() } else { "campaign" };
         let mut progress = Progress::new(name, all_results.iter().map(pending).sum());
         let shard = self.options.shard;
-        let jobs = job_count(self.options.jobs);
-        for (subjects_left, results) in (1..=all_results.len()).rev().zip(all_results) {
-            limits.start_scenario(subjects_left);
+        for (jobs_left, results) in (1..=all_results.len()).rev().zip(all_results) {
+            limits.start_scenario(jobs_left);
             if pending(results) == 0 || limits.should_stop() {
                 continue;
             }
-            let SubjectResults { subject, tally, seeds: recorded, time, .. } = results;
-            let watch = progress.start_part(subject.name());
+            let JobResults { job, tally, seeds: recorded, time, .. } = results;
+            let watch = progress.start_part(job.name());
             let is_pending = |seed| shard.contains(seed) && !recorded.contains(&seed);
             let mut on_row = |row: &RunRow| {
                 if let Some(folder) = &mut folder {
@@ -139,8 +165,9 @@ impl CampaignCommand<'_> {
                 limits.on_run(row.failure().is_some())
             };
             let start = Instant::now();
-            let run = |seed| watch.time(seed, || subject.run(seed));
-            tally.run(&run, jobs, self.seeds.clone(), &is_pending, &mut on_row)?;
+            let run = |seed| watch.time(seed, || job.row(seed));
+            let threads = job.parallel_runs(self.options.jobs);
+            tally.run(&run, threads, self.seeds.clone(), &is_pending, &mut on_row)?;
             *time += start.elapsed();
         }
         progress.finish();
@@ -148,9 +175,8 @@ impl CampaignCommand<'_> {
     }
 
     fn resume_command(&self, folder: &Path) -> String {
-        let end = self.subject_arguments.iter().position(|word| word == "--");
-        let (own, passed_on) =
-            self.subject_arguments.split_at(end.unwrap_or(self.subject_arguments.len()));
+        let end = self.job_words.iter().position(|word| word == "--");
+        let (own, passed_on) = self.job_words.split_at(end.unwrap_or(self.job_words.len()));
         let mut words = [&["campaign".to_string()], own].concat();
         words.extend(shell::options("seeds", [format!("{:?}", self.seeds)]));
         let shard = self.options.shard;

@@ -1,14 +1,15 @@
 //! Post-processing of a campaign's failures. The smallest run of each kind is repeated, shrunk and
 //! saved as a case. Kinds that are identical after shrinking are merged.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use stormglass_runner::shrink::ShrinkBudget;
 
-use super::subject::{ReportedFailure, Subject, SubjectResults};
+use super::results::{JobResults, ReportedFailure};
 use crate::case_file::{self, RUNS_FOLDER};
+use crate::command::shrink::show_progress;
 use crate::exit::{CommandError, ExitStatus};
-use crate::shrink::{FailedRun, show_progress};
+use crate::job::{Job, Run};
 use crate::stderr::note;
 use crate::{output, shell};
 
@@ -22,6 +23,8 @@ pub(super) struct Reproducer<'a> {
     pub(super) bugs: &'a [String],
     /// Run folder to which cases and their pages are written.
     pub(super) folder: Option<&'a Path>,
+    /// Run folders whose cases stand in for the runs that cannot be repeated here.
+    pub(super) shards: &'a [PathBuf],
     pub(super) shrinks: bool,
     pub(super) jobs: usize,
     /// Whether no more runs may start.
@@ -32,16 +35,16 @@ impl Reproducer<'_> {
     /// Fills in the failures of all results. Reports problems on standard error.
     ///
     /// # Errors
-    /// If the runs of a subject turn out to have no verdict.
-    pub(super) fn run(&self, all: &mut [SubjectResults]) -> Result<(), CommandError> {
-        let max_runs = all.iter().map(|results| results.subject.max_shrink_runs()).max();
+    /// If the runs of a job turn out to have no verdict.
+    pub(super) fn run(&self, all: &mut [JobResults]) -> Result<(), CommandError> {
+        let max_runs = all.iter().map(|results| results.job.campaign_size().shrink_runs).max();
         let mut runs_left = max_runs.filter(|_| self.shrinks).unwrap_or(0) * SHRINK_BUDGETS;
-        for SubjectResults { subject, tally, failures, .. } in all {
+        for JobResults { job, tally, failures, .. } in all {
             for group in tally.failures.iter().cloned() {
-                let replay = shell::command(&subject.run_arguments(group.seed));
+                let replay = shell::command(&job.run_arguments(group.seed));
                 let mut failure =
                     ReportedFailure { group, replay, case: None, page: None, run: None };
-                self.attempt(|| self.reproduce(&**subject, &mut failure, &mut runs_left))?;
+                self.attempt(|| self.reproduce(&**job, &mut failure, &mut runs_left))?;
                 add_by_name(failures, failure);
             }
             for failure in failures.iter_mut().filter(|_| self.folder.is_some()) {
@@ -63,29 +66,35 @@ impl Reproducer<'_> {
 
     fn reproduce(
         &self,
-        subject: &dyn Subject,
+        job: &dyn Job,
         failure: &mut ReportedFailure,
         runs_left: &mut u64,
     ) -> Result<(), CommandError> {
-        let (name, seed) = (subject.name(), failure.group.seed);
-        let run = subject.rerun(seed)?;
-        if run.digest() != failure.group.digest {
+        let (name, seed) = (job.name(), failure.group.seed);
+        let file = case_file::name(name, seed, self.bugs);
+        let mut of_shards = self.shards.iter().map(|shard| shard.join(&file));
+        if let Some(path) = of_shards.find(|path| path.exists()) {
+            failure.replay = shell::replay(&path);
+        }
+        let run = job.rerun(seed)?;
+        let header = run.header();
+        if header.digest != failure.group.digest || header.invariant.is_none() {
             return Err(
                 format!("{name}: seed {seed} had another result when it was run again").into()
             );
         }
         let folder = self.folder.unwrap_or(RUNS_FOLDER.as_ref());
-        let path = folder.join(case_file::name(name, seed, self.bugs));
-        let written = case_file::write(&path, &run.case());
-        let run: &dyn FailedRun = &**failure.run.insert(run);
+        let path = folder.join(file);
+        let written = case_file::write(&path, &run.case_file()?);
+        let run: &dyn Run = &**failure.run.insert(run);
         written?; // Only now, so that the run is reported even without its case file.
         (failure.replay, failure.case) = (shell::replay(&path), Some(path.clone()));
         let budget =
-            ShrinkBudget { runs: subject.max_shrink_runs().min(*runs_left), jobs: self.jobs };
+            ShrinkBudget { runs: job.campaign_size().shrink_runs.min(*runs_left), jobs: self.jobs };
         if budget.runs > 0 {
             let shrunk = run.shrink(budget, &mut show_progress(budget))?;
             let path = case_file::shrunk_path(&path);
-            case_file::write(&path, &shrunk.case())?;
+            case_file::write(&path, &shrunk.case_file()?)?;
             *runs_left -= shrunk.shrink_summary().map_or(0, |summary| summary.runs);
             (failure.replay, failure.case, failure.run) =
                 (shell::replay(&path), Some(path), Some(shrunk));

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::args::CampaignOptions;
+use super::args::CampaignArgs;
 use super::folder::CommandEnd;
 use super::tally::AfterRun;
 use crate::exit::CommandResult;
@@ -24,7 +24,7 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) fn new(args: &CampaignOptions, failures: u64) -> Limits {
+    pub(super) fn new(args: &CampaignArgs, failures: u64) -> Limits {
         Limits {
             deadline: args.time_limit.map(|time| Instant::now() + time),
             scenario_deadline: None,

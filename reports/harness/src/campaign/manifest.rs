@@ -16,7 +16,7 @@ pub(super) struct CampaignManifest {
     pub(super) version: u32,
     /// Name and version of the program that ran the campaign.
     pub(super) program: String,
-    pub(super) scenarios: Vec<SavedScenario>,
+    pub(super) scenarios: Vec<SavedJob>,
     pub(super) bugs: Vec<String>,
     /// Ranges of seeds in order, e.g. `0..100`.
     pub(super) seeds: Vec<String>,
@@ -24,22 +24,24 @@ pub(super) struct CampaignManifest {
     pub(super) shard: String,
 }
 
-/// A scenario or a protocol, with its overrides.
+/// A job of any kind, with its overrides.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SavedScenario {
+pub struct SavedJob {
+    /// The name of its kind.
+    pub kind: String,
     pub name: String,
     /// Name of the file from which the scenario was read.
     pub source: String,
     /// Setting overrides, as `key=value`.
     pub settings: Vec<String>,
-    /// The scenario's TOML, or the faults that a protocol was given.
+    /// The job in the form of its kind, such as a scenario's TOML.
     pub text: String,
 }
 
 impl CampaignManifest {
     pub(super) fn new(
-        scenarios: Vec<SavedScenario>,
+        scenarios: Vec<SavedJob>,
         mut bugs: Vec<String>,
         seeds: String,
         shard: String,
@@ -54,7 +56,7 @@ impl CampaignManifest {
         let names = |manifest: &Self| {
             Vec::from_iter(manifest.scenarios.iter().map(|saved| saved.name.clone()))
         };
-        let in_scenario = |(ours, others): (&SavedScenario, &SavedScenario)| {
+        let in_scenario = |(ours, others): (&SavedJob, &SavedJob)| {
             let name = &ours.name;
             let rewritten = format!("its scenario {name} is written differently");
             contrast(&format!("its settings of {name}"), &ours.settings, &others.settings)

@@ -9,18 +9,16 @@ use stormglass_runner::parallel::Shard;
 use super::args::MergeArgs;
 use super::failures::Reproducer;
 use super::folder::{self, CommandEnd, Manifest as _, RunFolder};
-use super::manifest::{CampaignManifest, SavedScenario};
-use super::subject::{Subject, SubjectResults};
+use super::manifest::CampaignManifest;
+use super::results::JobResults;
 use super::{job_count, page};
+use crate::command::kinds::Kinds;
+use crate::command::options::Options;
 use crate::exit::{CommandError, CommandResult};
 use crate::values;
 
 #[cfg(test)]
 mod tests;
-
-/// Loads the subject of a manifest, with the planted bugs of these names.
-pub type LoadSubject<'a> =
-    dyn Fn(&SavedScenario, &[String]) -> Result<Box<dyn Subject>, CommandError> + 'a;
 
 /// The campaign that all shards together were to run.
 struct MergedCampaign {
@@ -32,28 +30,32 @@ struct MergedCampaign {
 
 /// # Errors
 /// If the folders belong to different campaigns, disagree on a run, or cannot be read or written.
-pub fn merge(args: &MergeArgs, load: &LoadSubject<'_>) -> Result<CommandResult, CommandError> {
+pub(crate) fn merge(
+    args: &MergeArgs,
+    kinds: &Kinds,
+    options: &Options,
+) -> Result<CommandResult, CommandError> {
     let MergedCampaign { manifest, seeds, limit_reached } = MergedCampaign::read(&args.folders)?;
     let mut all_results = Vec::new();
     for saved in &manifest.scenarios {
-        let subject = load(saved, &manifest.bugs)?;
-        all_results.push(SubjectResults::new(subject, manifest.seeds.join(", "), seeds.count()));
+        let kind = kinds.named(&saved.kind, &args.folders[0].display().to_string())?;
+        let job = kind.restore(saved, &manifest.bugs, options)?;
+        all_results.push(JobResults::new(job, manifest.seeds.join(", "), seeds.count()));
     }
     let merged = RunFolder::merge(&args.out, &manifest, &args.folders)?;
-    folder::read_rows(&args.out, |row, _| SubjectResults::add(&mut all_results, row))?;
-    args.folders
-        .iter()
-        .try_for_each(|folder| SubjectResults::add_times(&mut all_results, folder))?;
+    folder::read_rows(&args.out, |row, _| JobResults::add(&mut all_results, row))?;
+    args.folders.iter().try_for_each(|folder| JobResults::add_times(&mut all_results, folder))?;
     let reproducer = Reproducer {
         bugs: &manifest.bugs,
         folder: Some(&args.out),
+        shards: &args.folders,
         shrinks: !args.report.no_shrink,
         jobs: job_count(None),
         is_interrupted: &|| false,
     };
     reproducer.run(&mut all_results)?;
     let mut missing = String::new();
-    for SubjectResults { tally, seeds: recorded, .. } in &mut all_results {
+    for JobResults { tally, seeds: recorded, .. } in &mut all_results {
         tally.missing = format_seed_ranges(&seeds.missing(recorded));
         if !tally.missing.is_empty() {
             missing += &format!("missing: {}: {}\n", tally.scenario, tally.missing);

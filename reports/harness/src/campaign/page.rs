@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::args::ReportArgs;
-use super::subject::SubjectResults;
+use super::results::JobResults;
 use super::summary::{CampaignSummary, scenario_table};
 use super::tally::FailureGroup;
 use crate::exit::CommandResult;
@@ -14,7 +14,7 @@ use crate::text::page::{Align, Terminal};
 
 /// Formats the results as text or JSON, and writes the JUnit file and the pages of the `folder`.
 pub(super) fn report(
-    all: &[SubjectResults],
+    all: &[JobResults],
     args: &ReportArgs,
     stop_reason: Option<String>,
     folder: Option<&Path>,
@@ -31,7 +31,7 @@ pub(super) fn report(
     };
     let terminal = Terminal::of_stdout();
     let text = match args.json {
-        true => output::to_json(&Vec::from_iter(all.iter().map(SubjectResults::json))),
+        true => output::to_json(&Vec::from_iter(all.iter().map(JobResults::json))),
         false => page(args.coverage || terminal.is_verbose(), terminal),
     };
     let mut result = CommandResult::new(text, summary.verdict().0);
@@ -45,13 +45,16 @@ pub(super) fn report(
     if let Some(folder) = folder {
         let report = page(true, Terminal::NONE);
         result.write_file(&folder.join("report.txt"), &report);
-        result.write_file(&folder.join("index.html"), &html(all, &summary, &report));
+        result.write_file(&folder.join("index.html"), &html(all, &summary, &report, true));
+    }
+    if let Some(path) = &args.html {
+        result.write_file(path, &html(all, &summary, &page(true, Terminal::NONE), false));
     }
     result
 }
 
 /// Returns the report of one scenario for CI, in which a gap is a test case that fails.
-fn scenario_page(results: &SubjectResults, args: &ReportArgs) -> Page {
+fn scenario_page(results: &JobResults, args: &ReportArgs) -> Page {
     let (tally, max_unjudged) = (&results.tally, args.max_unjudged);
     let mut page = CampaignSummary { tallies: vec![tally], stop_reason: None, max_unjudged }.page();
     add_failures(&mut page, std::slice::from_ref(results), Terminal::NONE);
@@ -68,9 +71,9 @@ fn scenario_page(results: &SubjectResults, args: &ReportArgs) -> Page {
 }
 
 /// Adds the smallest run of each kind of failure, once for all scenarios.
-fn add_failures(page: &mut Page, all: &[SubjectResults], terminal: Terminal) {
+fn add_failures(page: &mut Page, all: &[JobResults], terminal: Terminal) {
     let mut reported = Vec::<(String, &str)>::new();
-    for SubjectResults { tally, failures, .. } in all {
+    for JobResults { tally, failures, .. } in all {
         for failure in failures {
             let FailureGroup { signature, seed, sentence, .. } = &failure.group;
             let (name, mut part) = (failure.name(), PagePart::new(Urgency::Failure));
@@ -80,7 +83,7 @@ fn add_failures(page: &mut Page, all: &[SubjectResults], terminal: Terminal) {
             } else {
                 part.title += &format!(", e.g. seed {seed}");
                 match &failure.run {
-                    Some(run) => part.verbatim(run.text(&failure.replay, terminal)),
+                    Some(run) => part.verbatim(run.failure_text(&failure.replay, terminal)),
                     None => part.paragraph(sentence),
                 }
             }
@@ -93,12 +96,18 @@ fn add_failures(page: &mut Page, all: &[SubjectResults], terminal: Terminal) {
     }
 }
 
-/// Renders the campaign for a browser, with links to the pages of its failures, and its `report`.
-fn html(all: &[SubjectResults], summary: &CampaignSummary<'_>, report: &str) -> String {
+/// Renders the campaign for a browser, with its `report`. A page in the run folder `has_links` to
+/// the pages of the failures.
+fn html(
+    all: &[JobResults],
+    summary: &CampaignSummary<'_>,
+    report: &str,
+    has_links: bool,
+) -> String {
     let failures = all.iter().flat_map(|results| {
-        results.failures.iter().map(|failure| {
+        results.failures.iter().map(move |failure| {
             let FailureGroup { seed, sentence, .. } = &failure.group;
-            let link = failure.page.clone().unwrap_or_default();
+            let link = failure.page.clone().filter(|_| has_links).unwrap_or_default();
             let cells = vec![
                 TableCell { link, ..TableCell::new(failure.name(), "") },
                 TableCell::new(&results.tally.scenario, ""),
@@ -110,8 +119,12 @@ fn html(all: &[SubjectResults], summary: &CampaignSummary<'_>, report: &str) -> 
     });
     let columns = ["failure", "scenario", "runs", "example"].map(|name| (name, Align::Left));
     let sections = vec![
-        Section::new("failures", "Failures", "each links to its smallest run")
-            .with_rows(&columns, failures),
+        Section::new(
+            "failures",
+            "Failures",
+            if has_links { "each links to its smallest run" } else { "" },
+        )
+        .with_rows(&columns, failures),
         Section::new("scenarios", "Scenarios", "").with_table(&scenario_table(&summary.tallies)),
         Section::new("report", "Report", "").with_text(report),
     ];

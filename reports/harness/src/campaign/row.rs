@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 pub struct RunRow {
     pub scenario: String,
@@ -21,11 +21,12 @@ pub struct RunRow {
     pub violation: Option<FirstViolation>,
     #[cfg_attr(feature = "cli", serde(flatten))]
     pub unjudged: Option<UnjudgedReason>,
+    /// Empty if the same seed can give another run.
     pub digest: String,
     /// Whether the run should have had faults, but none took effect.
     pub vacuous: bool,
     pub effective_faults: u64,
-    /// The subject's own counts, for its [`Coverage`](super::tally::Coverage).
+    /// The job's own counts, for its [`Coverage`](super::tally::Coverage).
     #[cfg_attr(feature = "cli", serde(flatten, deserialize_with = "own_keys"))]
     pub counts: Map<String, Value>,
     /// Number of times that each planted bug's code was reached.
@@ -76,7 +77,7 @@ pub(super) struct SignatureKeys {
     phase: String,
 }
 
-/// Reads the subject's keys. A violation leaves its own among them, because it flattens a field.
+/// Reads the job's keys. A violation leaves its own among them, because it flattens a field.
 #[cfg(feature = "cli")]
 fn own_keys<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Map<String, Value>, D::Error> {
     let mut keys: Map<String, Value> = serde::Deserialize::deserialize(from)?;

@@ -18,11 +18,17 @@ use crate::text::page::Terminal;
 pub trait Coverage: Debug {
     /// # Errors
     /// If the row lacks the subject's counts.
-    fn add(&mut self, row: &RunRow) -> Result<(), serde_json::Error>;
+    fn add(&mut self, _row: &RunRow) -> Result<(), serde_json::Error> {
+        Ok(())
+    }
     /// Renders the section of `--coverage`, without its heading.
-    fn text(&self, tally: &Tally, terminal: Terminal) -> String;
+    fn text(&self, _tally: &Tally, _terminal: Terminal) -> String {
+        String::new()
+    }
     /// Returns an object with further keys for `--json`.
-    fn json(&self, tally: &Tally) -> Value;
+    fn json(&self, _tally: &Tally) -> Value {
+        serde_json::Map::new().into()
+    }
     /// Returns what the runs had to exercise and did not, with the verdict that follows.
     fn gap(&self) -> Option<(Verdict, String)> {
         None
@@ -40,6 +46,12 @@ pub trait Coverage: Debug {
         None
     }
 }
+
+/// The coverage of a job that counts nothing of its own.
+#[derive(Debug)]
+pub struct NoCoverage;
+
+impl Coverage for NoCoverage {}
 
 #[derive(Debug)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]

@@ -1,15 +1,14 @@
 //! A case of a protocol as a JSON file that people can edit.
 
-use std::path::Path;
-
 use serde_json::json;
 use stormglass_runner::case::ProtocolCase;
 use stormglass_runner::case_header::CaseHeader;
 use stormglass_runner::fault::ProtocolFault;
 use stormglass_runner::outcome::ProtocolOutcome;
 
-use crate::case_file::BUILD;
-use crate::output;
+use crate::case_file::{BUILD, CaseFile};
+
+pub(super) const KIND: &str = "protocol";
 
 /// A case, with the result that it had when it was saved.
 #[derive(Clone, Debug)]
@@ -34,20 +33,18 @@ pub(super) fn to_json(protocol: &str, outcome: &ProtocolOutcome) -> String {
 
 pub(super) fn header(outcome: &ProtocolOutcome) -> CaseHeader {
     let check = outcome.failure.as_ref().map(|failure| failure.check);
-    let header = CaseHeader::new(outcome.digest.to_string(), outcome.verdict().name(), check);
+    let header = CaseHeader::new(KIND, outcome.digest.to_string(), outcome.verdict().name(), check);
     CaseHeader { program: BUILD.clone(), ..header }
 }
 
-/// # Errors
-/// If the file cannot be read, or a key is missing, unknown or invalid.
-pub(super) fn read(path: &Path) -> Result<SavedCase, String> {
-    parse(&output::read(path)?).map_err(|problem| format!("{}: {problem}", path.display()))
-}
-
 /// Parses by hand: a derive macro would lengthen the first build of a test by a tenth.
-fn parse(text: &str) -> Result<SavedCase, String> {
-    let (header, mut keys) = CaseHeader::from_json(text)?;
-    if keys.contains_key("scenario") || keys.contains_key("finding") {
+///
+/// # Errors
+/// If a key is missing, unknown or invalid.
+pub(super) fn parse(file: &CaseFile) -> Result<SavedCase, String> {
+    let (header, mut keys) = (file.header.clone(), file.keys.clone());
+    keys.remove("story");
+    if header.kind != KIND {
         return Err("this is a case of a stream job; give it to `stormglass`".to_string());
     }
     macro_rules! take {

@@ -32,6 +32,13 @@ const TEST: CommandGroup = CommandGroup {
             }],
         },
         CommandHelp {
+            name: "fault-plan",
+            examples: &[CommandExample {
+                purpose: "Show the faults of a seed, in the form of --fault",
+                arguments: "fault-plan --seed 7",
+            }],
+        },
+        CommandHelp {
             name: "merge",
             examples: &[
                 CommandExample {

@@ -327,9 +327,9 @@ impl ProtocolReport<'_> {
         lines
     }
 
-    /// Renders the summary of a traced run that fails, the story of the failure, the faults that it
+    /// Returns the summary of a traced run that fails, the story of the failure, the faults that it
     /// needs, and its point of no return. Takes about a hundred further runs.
-    pub fn explanation(&self, runner: &Runner) -> String {
+    pub fn explanation(&self, runner: &Runner) -> Page {
         let (outcome, terminal) = (self.outcome, self.terminal);
         let times = outcome.effects.iter().map(|effect| effect.at).zip(1..);
         let injected = Vec::from_iter(times.filter_map(|(at, number)| Some((at?, number))));
@@ -360,7 +360,7 @@ impl ProtocolReport<'_> {
         }
         let curve = failure::failure_curve(runner, outcome, POINTS, FORKS);
         page.add(forks::section(&curve, &injected));
-        page.text(terminal)
+        page
     }
 }
 

@@ -32,7 +32,7 @@ use crate::cli::values;
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, Error};
 use crate::files::hosts::Hosts;
-use crate::files::{self, Files, Inventory};
+use crate::files::{self, Files};
 use crate::page::Terminal;
 use crate::plot::{png, svg};
 use crate::summary::script_notes::NoteKind;
@@ -143,11 +143,11 @@ pub(super) struct Examined {
 /// Loads and checks a job. Creates the output folder, but writes no file.
 fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     let mut settings = Vec::new();
-    args.script.add_settings(Some(&args.file), &mut settings, registry)?;
+    let path = args.script.add_named(&args.file, &mut settings, registry)?;
     settings.extend(args.settings());
-    let (scenario, files) = files::load_job(&args.file, &settings, registry)?;
+    let (scenario, files) = path.load(&settings, registry)?;
     // A script names no program itself, so these are the files of the command line.
-    let is_script = Inventory::of(&args.file, &settings).is_only_sql;
+    let is_script = path.is_only_sql;
     let programs = if is_script { &Programs::allowed() } else { registry.programs() };
     let registry = &registry.clone().with_programs(programs.clone());
     let scenario = with_script(scenario)?.prepared(registry, 0)?;

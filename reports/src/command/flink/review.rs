@@ -25,7 +25,7 @@ use crate::command::result::{CommandResult, Error};
 use crate::files;
 use crate::files::hosts::Hosts;
 use crate::page::Terminal;
-use crate::text::json::versioned::ResultJson;
+use crate::report::json::ResultJson;
 use crate::text::script::engine;
 
 mod git;

@@ -16,6 +16,9 @@ use crate::files::version;
 use crate::report::Page;
 use crate::shell;
 
+/// The kind of these cases, and the key of their input.
+pub(crate) const FINDING: &str = "finding";
+
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SavedJob {
@@ -80,5 +83,5 @@ pub(crate) struct Rerun {
 /// Returns the header of a finding's case. The digest is that of its wrong `rows`.
 pub(super) fn header(verdict: &str, hazard: Option<&str>, rows: &impl Serialize) -> CaseHeader {
     let digest = format!("{:016x}", checksum(to_json(rows).as_bytes()));
-    CaseHeader { program: version::program(), ..CaseHeader::new(digest, verdict, hazard) }
+    CaseHeader { program: version::program(), ..CaseHeader::new(FINDING, digest, verdict, hazard) }
 }

@@ -18,7 +18,7 @@ use stormglass_topologies::Registry;
 use crate::cli::script::ScriptArgs;
 use crate::command::result::{CommandResult, Error};
 use crate::files::hosts::Hosts;
-use crate::files::{self, JobKind};
+use crate::files::{self, JobPath, PathFormat};
 use crate::page::Terminal;
 use crate::report::Page;
 use crate::shell;
@@ -41,7 +41,7 @@ pub struct SurveyArgs {
 /// If the jar cannot be loaded, or an output exists or cannot be written.
 pub fn survey(args: &SurveyArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let jar = &args.scenario;
-    if JobKind::with(jar, &args.settings) != JobKind::Jar || !Path::new(jar).exists() {
+    if JobPath::of(jar, &args.settings).format != PathFormat::Jar || !Path::new(jar).exists() {
         let problem = Diagnostic::new(jar, "there is no such jar");
         return Err(problem.help("a script needs a survey only with real connectors").into());
     }

@@ -10,7 +10,6 @@ use stormglass_harness::case_file::safe_name;
 use stormglass_harness::signals::Signals;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_studies::campaign::Next;
-use stormglass_studies::failure::case::Case;
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_topologies::Registry;
 
@@ -20,6 +19,7 @@ use crate::command::panics;
 use crate::command::progress::Progress;
 use crate::command::result::{CommandResult, Error};
 use crate::figure::{Drawing, bars};
+use crate::kinds::classify::Kind;
 use crate::text::words::Names;
 use crate::{files, shell};
 
@@ -130,7 +130,8 @@ fn save_case(run: &SweepRun, folder: Option<&Path>) -> Result<String, Diagnostic
     let label = safe_name(&run.row.at.join("-"));
     let name = name.replace(".case.json", &format!("-{label}.case.json"));
     let path = folder.map_or_else(|| path.with_file_name(&name), |folder| folder.join(&name));
-    files::write_case(&Case::new(&run.scenario, &run.outcome)?, &path)?;
+    let kind = Kind::of_scenario(&run.scenario).name();
+    files::save_case(&run.scenario, &run.outcome, kind, Some(&path))?;
     Ok(shell::replay(&path))
 }
 

@@ -47,6 +47,7 @@ const DEFAULT_MTBF: Span = Span::hours(1);
 #[derive(Clone, Debug, Args)]
 pub struct PlotArgs {
     /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
+    #[arg(default_value = "", hide_default_value = true)]
     pub scenario: String,
     /// Ask another question of the job (see `sweep --figures`)
     #[arg(long, value_name = "NAME", help_heading = heading::OUTPUT)]
@@ -84,6 +85,9 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
     let (given, inputs) = files::load_job(&args.scenario, &args.settings, registry)?;
     let preset = args.figure.as_deref().map(figure::find).transpose()?;
     let preset = preset.filter(|preset| preset.draw != Drawing::Work);
+    if preset.is_none() {
+        trade_off::interval_keys(&given)?;
+    }
     let stated = FormulaParameters::of(&given).map(|formula| failover::span(formula.mtbf));
     let mtbf = args.mtbf.or(stated).unwrap_or(DEFAULT_MTBF);
     require_positive(&[("--mtbf", mtbf.0, "2d")])?;

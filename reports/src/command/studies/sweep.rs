@@ -27,6 +27,7 @@ use crate::command::result::{CommandResult, Error};
 use crate::command::{panics, scenario_argument};
 use crate::figure::{self, Drawing};
 use crate::files::{self, Files};
+use crate::kinds::classify::Kind;
 use crate::page::Terminal;
 use crate::shell;
 use crate::stderr::note;
@@ -199,7 +200,7 @@ fn parse_request(
     }
     let settings = [&preset_settings[..], &args.settings].concat();
     let (scenario, files) = files::load_job(&job, &settings, registry)?;
-    let saved = files::saved_scenario(&scenario)?;
+    let saved = files::saved_scenario(&scenario, Kind::of_scenario(&scenario).name())?;
     let seeds = format!("{:?}", args.seeds.clone().unwrap_or(0..seeds));
 
     let mut words = shell::options("figure", &args.figure);

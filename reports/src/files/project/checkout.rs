@@ -11,11 +11,11 @@ use stormglass_flink::project::content::FileContent;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::is_script;
 use stormglass_harness::case_file::RUNS_FOLDER;
+pub(super) use stormglass_harness::command::project_file::PROJECT_FILE;
 use stormglass_scenarios::catalog;
 
 use crate::files::text::{read, unreadable};
 
-pub(super) const PROJECT_FILE: &str = "stormglass.toml";
 /// Folders of tools, which are not searched.
 const SKIPPED: [&str; 5] = ["node_modules", "venv", "site-packages", "dbt_packages", RUNS_FOLDER];
 /// Folders with copies of the sources, which are searched only for jars.
@@ -49,7 +49,7 @@ impl Checkout {
 
     /// Refuses a path that the project in `folder` names or holds, unless it is a file or folder of
     /// its repository. A change from anybody could name a device, or link to a private file.
-    pub(super) fn confine(&self, folder: &Path, path: &str) -> Result<(), Diagnostic> {
+    pub(crate) fn confine(&self, folder: &Path, path: &str) -> Result<(), Diagnostic> {
         let [Ok(top), Ok(own), Ok(real)] =
             [Path::new(""), folder, Path::new(path)].map(|it| self.real(it).canonicalize())
         else {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::scenario::Override;
 use stormglass_format::yaml::error_at;
@@ -10,22 +11,51 @@ use toml::{Spanned, Value};
 
 use super::checkout::{join, parent};
 
-/// The keys of `stormglass.toml`. After loading, paths are relative to the working directory.
+/// The keys of [`ProjectFile`]. The command line takes all other keys of the file as options.
+pub(crate) const KEYS: [&str; 17] = [
+    "scripts",
+    "init",
+    "catalog",
+    "exclude",
+    "vars",
+    "var",
+    "config",
+    "flink-config",
+    "flink-version",
+    "functions",
+    "samples",
+    "input",
+    "expected",
+    "expect",
+    "facts",
+    "fact",
+    "allow",
+];
+
+/// The keys of `stormglass.toml` for a SQL project. After loading, paths are relative to the working directory.
 #[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(default, rename_all = "kebab-case")]
 pub(super) struct ProjectFile {
     pub(super) scripts: Vec<String>,
     pub(super) init: Vec<String>,
     pub(super) catalog: Vec<String>,
     pub(super) exclude: Vec<String>,
+    #[serde(alias = "var")]
     vars: BTreeMap<String, Value>,
+    #[serde(alias = "flink-config")]
     pub(super) config: Option<String>,
     pub(super) flink_version: Option<String>,
     pub(super) functions: Vec<String>,
+    #[serde(alias = "input")]
     pub(super) samples: BTreeMap<String, String>,
+    #[serde(alias = "expect")]
     pub(super) expected: BTreeMap<String, String>,
+    #[serde(alias = "fact")]
     facts: Vec<Spanned<String>>,
     pub(super) allow: Vec<String>,
+    /// The further keys of the file.
+    #[serde(skip)]
+    pub(super) option_keys: Vec<String>,
     #[serde(skip)]
     pub(super) path: String,
     #[serde(skip)]
@@ -40,10 +70,20 @@ impl ProjectFile {
     pub(super) fn parse(text: &str, path: &str) -> Result<ProjectFile, Diagnostic> {
         let line = |span| SourceLocation::from_range(text, span).line;
         let mut file: ProjectFile = toml::from_str(text).map_err(|error| {
-            let message = error.message().replace("unknown field", "unknown key");
-            error_at(path, error.span().map_or(1, line), message.replace("a sequence", "a list"))
-                .help("write for example: scripts = [\"job.sql\"]")
+            error_at(
+                path,
+                error.span().map_or(1, line),
+                error.message().replace("a sequence", "a list"),
+            )
+            .help("write for example: scripts = [\"job.sql\"]")
         })?;
+        let all: BTreeMap<String, IgnoredAny> = toml::from_str(text).unwrap_or_default();
+        file.option_keys = all.into_keys().filter(|key| !KEYS.contains(&key.as_str())).collect();
+        if file.option_keys.iter().any(|key| key == "job" || key == "program") {
+            let problem =
+                Diagnostic::new(path, "this file has the options of a job, not a project");
+            return Err(problem.help("name the job itself, or list its SQL under `scripts`"));
+        }
         if file.scripts.is_empty() {
             file.scripts.push(".".into());
         }

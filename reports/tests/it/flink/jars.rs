@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::kinds::table::Row;
 use crate::program::{Folder, PROGRAM, ProgramOutput};
 use crate::programs::assert_says;
 
@@ -46,6 +47,31 @@ fn the_sandbox_seeds_guards_and_shows_a_job() {
     let Some(project) = Project::new("sandbox", &FLINK_2) else { return };
     let output = project.check_sandbox();
     assert_eq!(output.code, Some(0), "{}", output.err);
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
+fn a_flink_jar_has_all_commands() {
+    let Some(project) = Project::new("kinds", &FLINK_2) else { return };
+    project.pack("job.jar", "mistakes.CountInField");
+    project.pack("right.jar", "right.CountInState");
+    let row = Row {
+        kind: "flink-jar",
+        program: PROGRAM,
+        folder: &std::path::PathBuf::from(project.folder.path("")),
+        variables: &[
+            ("FLINK_HOME", &project.flink),
+            ("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR")),
+        ],
+        job: "job.jar",
+        project_file: "job = 'job.jar'",
+        fault: "crash worker-1 at 5s",
+        fault_table: "at = '5s'\ncrash = { who = 'worker-1' }",
+        allow: "late-rows",
+        starts_programs: true,
+    };
+    row.check_commands();
+    row.check_studies("right.jar");
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use std::io::Write;
 
-use crate::program::{Folder, ProgramOutput};
+use crate::kinds::table::Row;
+use crate::program::{Folder, PROGRAM, ProgramOutput};
 use crate::programs::assert_says;
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
@@ -50,6 +51,26 @@ impl Project {
         output
     }
 
+    /// Checks the row of a kind in the table. `[line, table]` are the forms of a fault.
+    pub(super) fn check_row(&self, kind: &str, job: &str, keys: &str, [line, table]: [&str; 2]) {
+        let libraries = std::env::var("PYTHONPATH").unwrap_or_default();
+        let python = format!("{}/python:{libraries}", self.clients);
+        let row = Row {
+            kind,
+            program: PROGRAM,
+            folder: &std::path::PathBuf::from(self.folder.path("")),
+            variables: &[("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR")), ("PYTHONPATH", &python)],
+            job,
+            project_file: keys,
+            fault: line,
+            fault_table: table,
+            allow: "missing-rows",
+            starts_programs: true,
+        };
+        row.check_commands();
+        row.check_studies(job);
+    }
+
     /// `program` is a class and its arguments.
     fn java(&self, command: &str, release: &str, program: &str) -> ProgramOutput {
         let (class, arguments) = program.split_once(' ').unwrap_or((program, ""));
@@ -82,6 +103,37 @@ fn medium_a_kill_between_two_commits_is_found_and_explained() {
     let lines = explained.lines().filter(|line| !line.contains("digest"));
     insta::assert_snapshot!(Vec::from_iter(lines).join("\n"));
     assert!(project.stormglass("replay a.json").err.contains("add --allow-programs"));
+}
+
+/// The copier then writes its rows again.
+const CRASH_ON_PRODUCE: [&str; 2] = [
+    "crash any on produce down 1s",
+    "on = { event = 'produce' }\ncrash = { who = 'any', down = '1s' }",
+];
+const COPIER_KEYS: &str = "input.in = 'in.jsonl'\nguarantee = 'exactly-once'\ninstances = 1";
+
+#[test]
+#[ignore = "slow: minutes"]
+fn a_kafka_jar_has_all_commands() {
+    let Some(project) = Project::new("kinds-kafka-jar", 6) else { return };
+    let clients = format!("{}/4.4.0", project.clients);
+    let options = format!("--input in=in.jsonl {EXACTLY_ONCE} --instances 1");
+    let job = format!("app.jar --class Copy --class-path '{clients}' {options} -- plain");
+    let keys = format!(
+        "job = 'app.jar'\nclass = 'Copy'\nclass-path = ['{clients}']\narguments = ['plain']\n\
+         {COPIER_KEYS}"
+    );
+    project.check_row("kafka-jar", &job, &keys, CRASH_ON_PRODUCE);
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn a_kafka_command_has_all_commands() {
+    let Some(project) = Project::new("kinds-kafka-command", 6) else { return };
+    let options = format!("--input in=in.jsonl {EXACTLY_ONCE} --instances 1 --quiet-time 2s");
+    let job = format!("--program 'python3 copier.py plain' {options}");
+    let keys = format!("program = 'python3 copier.py plain'\nquiet-time = '2s'\n{COPIER_KEYS}");
+    project.check_row("kafka-command", &job, &keys, CRASH_ON_PRODUCE);
 }
 
 #[test]

@@ -31,6 +31,22 @@ fn medium_a_lost_tuple_without_an_anchor_names_its_bolt() {
 
 #[test]
 #[ignore = "slow: minutes"]
+fn a_storm_jar_has_all_commands() {
+    let Some(project) = project("kinds-storm") else { return };
+    let storm = format!("{}/storm", project.clients);
+    let job = format!(
+        "app.jar --storm '{storm}' --class Words --tuples 40 --quiet-time 8s -- unanchored"
+    );
+    let keys = format!(
+        "job = 'app.jar'\nstorm = '{storm}'\nclass = 'Words'\ntuples = 40\nquiet-time = '8s'\n\
+         arguments = ['unanchored']"
+    );
+    let table = "at = '1s'\ncrash-machine = { who = 'instance-1', down = '15s' }";
+    project.check_row("storm-jar", &job, &keys, ["crash-machine instance-1 at 1s down 15s", table]);
+}
+
+#[test]
+#[ignore = "slow: minutes"]
 fn mistakes_of_topologies_are_found_and_named() {
     let Some(project) = project("storm-mistakes") else { return };
     let mistakes = [

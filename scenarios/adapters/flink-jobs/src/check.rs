@@ -25,7 +25,7 @@ use crate::settings::JarSettings;
 /// Adds the check `same-rows` to an outcome, and a finding if that does not pass.
 pub(crate) fn judge(host: &ClusterHost, run: &mut EndedRun<'_>, outcome: &mut RunOutcome) {
     update_states(run, host, outcome);
-    let (setup, late) = (run.setup, &mut run.late_rows);
+    let (setup, late) = (run.setup(), &mut run.late_rows);
     let scenario = &setup.scenario;
     let has_meaning = scenario.hosting() == Hosting::Script && scenario.lack_of_meaning().is_none();
     let job = job_of(&setup.topology).expect("a host has a job");
@@ -100,7 +100,7 @@ fn update_states(run: &EndedRun<'_>, host: &ClusterHost, outcome: &mut RunOutcom
     let Some(facts) = outcome.upgrades.last_mut().filter(|facts| facts.has_started) else { return };
     let is_open = |effect| matches!(effect, UpgradeEffect::Unknown | UpgradeEffect::Lost);
     if facts.states.iter().any(|state| is_open(state.effect))
-        && let Some(job) = job_of(&run.setup.topology)
+        && let Some(job) = job_of(&run.setup().topology)
     {
         match host.session.match_states(job) {
             Ok(all) => {

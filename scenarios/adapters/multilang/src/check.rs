@@ -114,7 +114,7 @@ fn verify(
 
 /// Adds the checks, findings and warnings of programs to an outcome.
 pub(crate) fn judge(run: &EndedRun<'_>, outcome: &mut RunOutcome) {
-    let setup = run.setup;
+    let setup = run.setup();
     if let Some(programs) = setup.scenario.origin.host_state::<RunPrograms>() {
         let mut calls = ChildJournal::default();
         programs.files.values().for_each(|file| calls.add_calls(file));
@@ -175,7 +175,7 @@ fn violation(culprit: &Component, finding: Finding, at: Instant) -> Violation {
 
 /// Judges a run with faults or rebalances by the same job without them.
 fn judge_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), Unjudged> {
-    let (setup, topology) = (run.setup, &run.setup.topology);
+    let (setup, topology) = (run.setup(), &run.setup().topology);
     let failure = outcome
         .program_failure()
         .map(|(component, error, output)| (component, error.clone(), output.clone()));
@@ -224,7 +224,7 @@ fn compare_rows(
     fault_free: &RunOutcome,
     outcome: &mut RunOutcome,
 ) -> Result<Vec<Violation>, Unjudged> {
-    let setup = run.setup;
+    let setup = run.setup();
     let Setup { scenario, topology, .. } = setup;
     let fails = |fates: &mut Fates, sink: &str, counts, cause| {
         let guarantee = Some(scenario.guarantee);

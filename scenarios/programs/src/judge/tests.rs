@@ -27,7 +27,7 @@ fn job(guarantee: Guarantee) -> ProgramJob {
         effects_file: None,
         printed: None,
         quiet_millis: None,
-        storm: None,
+        platform: crate::platform::Platform::Kafka,
     }
 }
 

@@ -30,17 +30,13 @@ impl Run<'_> {
             .partition(|partition| self.broker.readers(partition).next().is_some());
         let states = &self.states[..self.plan.instances];
         // A topology with few executors leaves workers idle.
-        let is_storm = self.job.storm.is_some();
-        let is_up = match is_storm {
-            true => self.is_storm_ready(),
-            false => states.iter().all(|state| !state.connections.is_empty()),
-        };
+        let may_idle = self.job.platform.rules().is_traced;
         let is_ready = unread.is_empty()
-            && is_up
+            && self.supervisor.is_up(self)
             && topics.groups().all(|(_, group)| group.members.is_stable())
             && self.now().since(self.progress.rebalanced) >= SETTLING_TIME;
         let has_time = self.now().since(Instant::ZERO) < self.job.timing().startup;
-        if !is_ready && has_time && (is_storm || self.has_instances()) {
+        if !is_ready && has_time && (may_idle || self.has_instances()) {
             return;
         }
         // A program that assigns its partitions may choose some; their names then say so.
@@ -50,7 +46,7 @@ impl Run<'_> {
                 false => place.topic.to_string(),
             };
         let unread = Vec::from_iter(BTreeSet::from_iter(unread.iter().map(name)));
-        let absent = states.iter().position(|state| !state.has_connected && !is_storm);
+        let absent = states.iter().position(|state| !state.has_connected && !may_idle);
         if self.owners.is_empty() {
             self.ending = Some(Ending::Unconnected);
         } else if !unread.is_empty() {

@@ -8,11 +8,13 @@ use stormglass_sim::fault::{Fault, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
+use super::supervisor::Supervisor;
 use super::{Action, Run};
 use crate::job::MAX_INSTANCES;
 use crate::network::Side;
 use crate::outcome::{Ending, ProgramEvent, Standing};
-use crate::plan::{Arrival, ProgramPlan, STORM_POINTS};
+use crate::plan::{Arrival, ProgramPlan};
+use crate::platform::{Platform, STORM_POINTS};
 use crate::storm::account::{Habits, settle};
 use crate::storm::control::{ControlPlane, Placement};
 use crate::storm::mistake::MistakeKind;
@@ -76,12 +78,41 @@ impl StormCluster {
     }
 }
 
+/// Runs the user's `main`, and then lets the control plane start the workers.
+pub(super) struct StormSupervisor;
+
+impl Supervisor for StormSupervisor {
+    fn launch(&self, run: &mut Run<'_>) {
+        run.start(SUBMITTER, false);
+    }
+
+    fn on_exit(&self, run: &mut Run<'_>, instance: usize, status: Option<i32>) {
+        run.on_storm_exit(instance, status);
+    }
+
+    fn on_fault(&self, run: &mut Run<'_>, fault: usize, instance: usize) {
+        run.strike_worker(fault, instance);
+    }
+
+    fn is_target(&self, instance: usize) -> bool {
+        instance != SUBMITTER
+    }
+
+    fn is_up(&self, run: &Run<'_>) -> bool {
+        run.is_storm_ready()
+    }
+
+    fn ending(&self, run: &mut Run<'_>) -> Option<Ending> {
+        run.storm_ending()
+    }
+}
+
 impl Run<'_> {
     /// Returns the system properties from which the adapter learns its work.
     pub(super) fn storm_properties(&self, instance: usize) -> Vec<(String, String)> {
-        let Some(options) = &self.job.storm else { return Vec::new() };
+        let Platform::Storm { tuples } = self.job.platform else { return Vec::new() };
         let (records, worker) = (self.input.len() as u64, self.storm.workers.get(&instance));
-        let tuples = options.tuples + TUPLES_PER_RECORD * records;
+        let tuples = tuples + TUPLES_PER_RECORD * records;
         let pace = self.job.timing().input.as_millis() as u64 / tuples;
         let batches = if records > 0 { u32::MAX.into() } else { tuples.div_ceil(TUPLES_PER_BATCH) };
         // A spout that begins anew must be able to get as far as it has been.

@@ -7,7 +7,8 @@ use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_runner::fault::FaultKind;
 use stormglass_sim::time::{Instant, Span};
 
-use super::{Action, Run, SUBMITTER};
+use super::storm::SUBMITTER;
+use super::{Action, Run};
 use crate::job::{Executable, MAX_INSTANCES};
 use crate::network::Side;
 use crate::outcome::{Ending, ProgramEvent};
@@ -20,6 +21,58 @@ const GRACE_PERIOD: Span = Span::secs(30);
 const MAX_FAILURES: u32 = 5;
 /// In real time, the session of a killed member ends after this time, whatever it has asked for.
 const SHORT_SESSION: Span = Span::secs(2);
+
+/// The part of a platform that starts its processes, and starts them again.
+pub(super) trait Supervisor {
+    fn launch(&self, run: &mut Run<'_>);
+    fn on_start(&self, _run: &mut Run<'_>, _instance: usize) {}
+    fn on_exit(&self, run: &mut Run<'_>, instance: usize, status: Option<i32>);
+    /// Called after the fault with this index in the plan has struck an instance.
+    fn on_fault(&self, run: &mut Run<'_>, fault: usize, instance: usize);
+    /// Whether faults can strike an instance.
+    fn is_target(&self, _instance: usize) -> bool {
+        true
+    }
+    /// Whether the processes are ready for the input.
+    fn is_up(&self, run: &Run<'_>) -> bool;
+    /// Returns the ending of a run whose input and faults are over, if it is done.
+    fn ending(&self, run: &mut Run<'_>) -> Option<Ending>;
+}
+
+/// Starts each instance at once, and again after it has ended, as a container runtime does.
+pub(super) struct KafkaSupervisor;
+
+impl Supervisor for KafkaSupervisor {
+    fn launch(&self, run: &mut Run<'_>) {
+        for instance in 0..run.plan.instances {
+            run.start(instance, false);
+        }
+    }
+
+    fn on_start(&self, run: &mut Run<'_>, instance: usize) {
+        run.note(Some(instance), ProgramEvent::Started);
+    }
+
+    fn on_exit(&self, run: &mut Run<'_>, instance: usize, status: Option<i32>) {
+        run.on_exit(instance, status);
+    }
+
+    fn on_fault(&self, run: &mut Run<'_>, fault: usize, instance: usize) {
+        let fault = &run.plan.faults[fault];
+        if fault.kind == FaultKind::Crash {
+            run.kill(instance, Some(fault.duration), false);
+        }
+    }
+
+    fn is_up(&self, run: &Run<'_>) -> bool {
+        run.states[..run.plan.instances].iter().all(|state| !state.connections.is_empty())
+    }
+
+    fn ending(&self, run: &mut Run<'_>) -> Option<Ending> {
+        let standing = || (run.expectation)(&run.outcome());
+        run.progress.ending(run.job, &run.broker, run.now(), standing)
+    }
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Life {
@@ -114,9 +167,7 @@ impl Run<'_> {
         (state.life, state.incarnation) = (Life::Running, state.incarnation + 1);
         state.is_struck = false;
         self.progress.rebalanced = self.now();
-        if self.job.storm.is_none() {
-            self.note(Some(instance), ProgramEvent::Started);
-        }
+        self.supervisor.on_start(self, instance);
         self.instances.execute(InstanceCommand::Start(instance, self.launch(instance)));
     }
 
@@ -228,8 +279,7 @@ impl Run<'_> {
     /// Injects the first fault that waits for one of these points. Returns whether the answer to
     /// the request is lost.
     pub(super) fn pass_points(&mut self, instance: usize, points: &[&'static str]) -> bool {
-        let is_main = self.job.storm.is_some() && instance == SUBMITTER;
-        if self.states[instance].life != Life::Running || is_main {
+        if self.states[instance].life != Life::Running || !self.supervisor.is_target(instance) {
             return false;
         }
         self.record.points.extend(points);
@@ -264,8 +314,8 @@ impl Run<'_> {
         let state = &mut self.states[instance];
         state.is_struck = fault.kind.kills() || fault.kind == FaultKind::Command;
         match fault.kind {
-            FaultKind::Crash | FaultKind::CrashMachine if self.job.storm.is_some() => {}
-            FaultKind::Crash => self.kill(instance, Some(fault.duration), false),
+            // The supervisor decides when the process returns.
+            FaultKind::Crash | FaultKind::CrashMachine => {}
             FaultKind::WipeAndRejoin => self.kill(instance, Some(fault.duration), true),
             FaultKind::BreakConnections => self.network.reset(instance),
             FaultKind::Command if fault.command == ADD => self.start(instance, false),
@@ -287,9 +337,7 @@ impl Run<'_> {
                 self.schedule(fault.duration, Action::EndFault { fault: index, instance });
             }
         }
-        if self.job.storm.is_some() {
-            self.strike_worker(index, instance);
-        }
+        self.supervisor.on_fault(self, index, instance);
     }
 
     pub(super) fn end_fault(&mut self, fault: usize, instance: usize) {

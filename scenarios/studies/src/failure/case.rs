@@ -99,7 +99,7 @@ impl Case {
 
     pub fn header_of(outcome: &RunOutcome) -> CaseHeader {
         let invariant = outcome.violations().first().map(|violation| violation.invariant().name());
-        CaseHeader::new(outcome.digest.to_string(), outcome.verdict.name(), invariant)
+        CaseHeader::new("scenario", outcome.digest.to_string(), outcome.verdict.name(), invariant)
     }
 
     /// Returns the setup that replays the case, with each fault at its recorded time.

@@ -67,16 +67,23 @@ impl Variant {
         settings.extend(
             ["fault", "chaos"].map(|key| Override::new(key, SettingsTree::List(Vec::new()))),
         );
+        // The user has written none of these settings.
+        let origin = format!("{} with the mechanism {label}", scenario.name);
         let with_guarantee = |guarantee: &Guarantee| {
             let guarantee = Override::new("guarantee", guarantee.name());
-            let scenario = scenario.set_all(&[&settings[..], &[guarantee]].concat())?;
+            let all = settings.iter().cloned().chain([guarantee]);
+            let all = Vec::from_iter(all.map(|setting| setting.with_origin(&origin)));
+            let scenario = scenario.set_all(&all)?;
             scenario.topology(registry)?;
             let (label, scenario) = (label.clone(), Arc::new(scenario));
             Ok(Variant { label, scenario, shares_faults: true })
         };
         // Some sinks duplicate outputs under any mechanism, so fall back to weaker guarantees.
         let weaker = Guarantee::ALL.iter().filter(|guarantee| **guarantee > strongest);
-        with_guarantee(&strongest)
-            .or_else(|problem| weaker.map(with_guarantee).find_map(Result::ok).ok_or(problem))
+        let mut result = with_guarantee(&strongest);
+        for guarantee in weaker {
+            result = result.or_else(|_| with_guarantee(guarantee));
+        }
+        result
     }
 }

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
-use stormglass::cli::{CliCommand, ImportArgs, ImportCommand, execute};
+use stormglass::cli::ImportArgs;
+use stormglass::command::flink::import::import;
 use stormglass_format::scenario::Scenario;
 use stormglass_topologies::Registry;
 
@@ -29,8 +30,8 @@ pub(crate) fn run(case: &Value) -> Outcome {
         jobs: Some(1),
         json: true,
     };
-    let report = execute(&CliCommand::Import(ImportCommand::Flink(args)), &Registry::default())
-        .unwrap_or_else(|error| panic!("{}", error.problem));
+    let report =
+        import(&args, &Registry::default()).unwrap_or_else(|error| panic!("{}", error.problem));
     let report: Value = serde_json::from_str(&report.text).unwrap();
     let twin =
         Scenario::parse(&fs::read_to_string(out.join("scenario.toml")).unwrap(), name).unwrap();

@@ -155,8 +155,8 @@ fn command_json(command: &str, file: &Path, settings: &[String], extra_args: &[S
     let first =
         ["stormglass", command, file.to_str().unwrap(), "--json", "--quiet"].map(String::from);
     let settings = settings.iter().map(|setting| format!("--set={setting}"));
-    let cli = Cli::parse_from(first.into_iter().chain(settings).chain(extra_args.iter().cloned()));
-    let answer = cli::execute(&cli.command, &Registry::default());
+    let words = first.into_iter().chain(settings).chain(extra_args.iter().cloned());
+    let answer = cli::execute(words, &Registry::default());
     let answer = answer.unwrap_or_else(|error| panic!("{command}: {}", error.problem));
     serde_json::from_str(&answer.text).unwrap()
 }

@@ -1,7 +1,8 @@
 use super::*;
 
 fn manifest() -> CampaignManifest {
-    let word_count = SavedScenario {
+    let word_count = SavedJob {
+        kind: "scenario".to_string(),
         name: "word-count".to_string(),
         source: "word-count.toml".to_string(),
         settings: vec!["input.rate=5k/s".to_string()],

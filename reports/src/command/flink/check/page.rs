@@ -9,9 +9,9 @@ use stormglass_studies::sweep::grid::Unit;
 use super::report::{CheckReport, ReportedHazard};
 use crate::page::{Style, Table, Terminal, columns, printable};
 use crate::plot::quantity;
+use crate::report::json::{HazardJson, ResultJson};
 use crate::report::{CiFinding, Page, PagePart, Urgency};
 use crate::summary::script_notes::{self, lines_text};
-use crate::text::json::versioned::{HazardJson, ResultJson};
 
 /// Maximum number of wrong rows in a short report.
 const SHOWN_ROWS: usize = 3;

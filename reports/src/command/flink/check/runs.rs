@@ -14,6 +14,7 @@ use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
 use crate::files;
+use crate::kinds::classify::Kind;
 use crate::report::PagePart;
 use crate::summary::Report;
 
@@ -73,7 +74,7 @@ impl JobRun {
         if !findings.is_empty() {
             let mut part = report.findings();
             part.title = format!("The run with seed {} fails", outcome.seed);
-            let case = files::stamped(&Case::new(&scenario, &outcome)?).to_json();
+            let case = files::case_text(Case::new(&scenario, &outcome)?, Kind::Sql.name());
             let (job, path) = (scenario.name.clone(), files::case_path(&outcome));
             failure = Some(FailedRun { job, findings, part, case, path });
         }

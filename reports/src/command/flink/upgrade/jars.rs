@@ -13,12 +13,12 @@ use stormglass_verdict::finding::{Finding, Violation};
 use super::UpgradeArgs;
 use crate::cli::script::ScriptArgs;
 use crate::command::result::CommandResult;
-use crate::command::run::save_case;
 use crate::files::hosts::Hosts;
+use crate::kinds::classify::Kind;
 use crate::report::Page;
+use crate::report::json::ResultJson;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
-use crate::text::json::versioned::ResultJson;
 use crate::text::words::unless_empty;
 use crate::{files, shell};
 
@@ -35,7 +35,8 @@ pub(super) fn upgrade(
         crate::command::load_setup(&args.old, &settings(args, &registry)?, args.seed, &registry)?;
     let outcome = setup.clone().run();
     let run = Report::of_run(&setup, &outcome, "");
-    let saved = save_case(&setup.scenario, &outcome, args.case.as_deref());
+    let saved =
+        files::save_case(&setup.scenario, &outcome, Kind::FlinkJar.name(), args.case.as_deref());
     let mut page = page(&run);
     let text = if args.json {
         let details = OutcomeJson::new(&outcome, &run.names());
@@ -83,7 +84,7 @@ fn settings(args: &UpgradeArgs, registry: &Registry) -> Result<Vec<Override>, Di
         allowed: Vec::from_iter(allows_loss.then(|| Operation::UPGRADE_HAZARD.to_string())),
         ..args.job()
     };
-    job.add_settings(Some(&args.old), &mut settings, registry)?;
+    job.add_named(&args.old, &mut settings, registry)?;
     Ok(settings)
 }
 

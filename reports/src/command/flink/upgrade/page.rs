@@ -7,9 +7,9 @@ use stormglass_runner::verdict::Verdict;
 
 use super::report::{EffectReport, SAMPLE_ROWS, StartReport, UpgradeReport};
 use crate::page::Terminal;
+use crate::report::json::{EffectJson, ResultJson};
 use crate::report::{Page, PagePart, Urgency};
 use crate::summary::script_notes;
-use crate::text::json::versioned::{EffectJson, ResultJson};
 use crate::text::words::{plural, unless_empty};
 
 /// Maximum number of effects in the short report of an upgrade that restores.

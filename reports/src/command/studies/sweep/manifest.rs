@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::campaign::folder;
-use stormglass_harness::campaign::manifest::SavedScenario;
+use stormglass_harness::campaign::manifest::SavedJob;
 use stormglass_studies::sweep::SweepRow;
 use stormglass_studies::sweep::grid::Grid;
 
@@ -22,7 +22,7 @@ pub(super) struct Manifest {
     pub(super) program: String,
     /// Name of the shipped figure, if one was requested.
     pub(super) figure: Option<String>,
-    pub(super) scenario: SavedScenario,
+    pub(super) scenario: SavedJob,
     pub(super) grid: Grid,
     /// The seeds of each cell, e.g. `0..20`.
     pub(super) seeds: String,

@@ -10,7 +10,7 @@ use stormglass_harness::campaign::folder::{self, Manifest as _, RunFolder};
 use super::{Manifest, StoredRow, report};
 use crate::command::result::{CommandResult, Error};
 
-pub(in crate::command) fn is_sweep(args: &MergeArgs) -> bool {
+pub(crate) fn is_sweep(args: &MergeArgs) -> bool {
     args.folders.first().is_some_and(|folder| folder.join("sweep.json").exists())
 }
 
@@ -18,7 +18,7 @@ pub(in crate::command) fn is_sweep(args: &MergeArgs) -> bool {
 ///
 /// # Errors
 /// If the folders belong to different sweeps, disagree on a run, or cannot be read or written.
-pub(in crate::command) fn merge(args: &MergeArgs) -> Result<CommandResult, Error> {
+pub(crate) fn merge(args: &MergeArgs) -> Result<CommandResult, Error> {
     // Manifests must agree in all but their shard.
     let read =
         |path: &Path| Manifest::read(path).map(|one| Manifest { shard: "1/1".into(), ..one });

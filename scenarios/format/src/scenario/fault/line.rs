@@ -1,9 +1,8 @@
 //! Faults of a scenario that are written as lines: `fault = ["pause leader at 2s for 1s"]`.
 
-use stormglass_runner::fault::line::{find_action, to_table, without_none};
-use stormglass_sim::settings::{SettingsError, SettingsTree, SettingsValue, TreeNode};
+use stormglass_runner::fault::line::{find_action, to_table};
+use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode};
 
-use crate::problem::Diagnostic;
 use crate::scenario::{ActionKind, Override};
 
 /// The keys of a fault besides its action. A test compares them with the schema.
@@ -26,18 +25,11 @@ pub(crate) const COMMON_PATHS: [&str; 16] = [
     "on.since",
 ];
 
-/// Returns the overrides that replace all faults of a job, written and random, with these lines.
-/// The line `none` removes them. Without lines, there are no overrides.
-///
-/// # Errors
-/// If `none` is combined with other lines. The lines are checked when the overrides are applied.
-pub fn fault_overrides(lines: &[String]) -> Result<Vec<Override>, Diagnostic> {
-    if lines.is_empty() {
-        return Ok(Vec::new());
-    }
-    let lines = without_none(lines).map_err(|message| Diagnostic::new("", message))?;
+/// Returns the overrides that replace all faults of a job, written and random, with these lines
+/// and tables. They are checked when the overrides are applied.
+pub fn fault_overrides(faults: Vec<TreeNode>) -> [Override; 2] {
     let no_chaos = Override::new("chaos", SettingsTree::List(Vec::new()));
-    Ok(vec![Override::new("fault", lines.to_vec().write()), no_chaos])
+    [Override::new("fault", SettingsTree::List(faults)), no_chaos]
 }
 
 /// Replaces each line in the `fault` list of a scenario with its table. All keys and values of

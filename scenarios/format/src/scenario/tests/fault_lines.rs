@@ -16,8 +16,7 @@ fn read(fault: &str) -> FaultSpec {
 fn with_lines(lines: &[&str]) -> Result<Scenario, Diagnostic> {
     let base =
         with("fault = [{ at = '50%', crash.who = 'worker' }]\nchaos = [{ steady.crash = '20s' }]");
-    let lines = Vec::from_iter(lines.iter().map(ToString::to_string));
-    base?.set_all(&fault_overrides(&lines)?)
+    base?.set_all(&fault_overrides(lines.iter().map(|line| (*line).into()).collect()))
 }
 
 fn fault_schema() -> serde_json::Value {
@@ -106,11 +105,8 @@ fn lines_replace_written_and_random_faults() {
         let scenario = with_lines(lines).unwrap();
         (scenario.faults.len(), scenario.chaos.len())
     };
-    assert_eq!(counts(&[]), (1, 1));
-    assert_eq!(counts(&["none"]), (0, 0));
+    assert_eq!(counts(&[]), (0, 0));
     assert_eq!(counts(&["crash worker-1 at 500ms for 1s", "pause store at 50% for 1s"]), (2, 0));
-    let mixed = with_lines(&["none", "crash worker at 50%"]).unwrap_err();
-    assert!(mixed.message.contains("`none` cannot be combined"), "{mixed}");
 }
 
 #[test]

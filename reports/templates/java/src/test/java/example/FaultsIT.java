@@ -10,13 +10,13 @@ import org.junit.jupiter.api.Test;
 class FaultsIT {
     @Test
     void faultsDoNotChangeTheCounts() throws Exception {
-        assertHolds("campaign", "target/job.jar", "--input", "orders=orders.jsonl", "--seeds=20");
+        assertHolds("campaign", "--allow-programs");
     }
 
     @Test
     void rowsAndStoryAreAsStored() throws Exception {
         String snapshot = "--snapshot=src/test/snapshots";
-        assertHolds("run", "target/job.jar", "--input", "orders=orders.jsonl", snapshot);
+        assertHolds("run", "--allow-programs", snapshot);
     }
 
     /** Fails with the report of Stormglass if the job is broken or cannot be judged. */

@@ -10,13 +10,13 @@ import org.junit.jupiter.api.Test;
 class FaultsIT {
     @Test
     void faultsDoNotChangeTheTotals() throws Exception {
-        assertHolds("campaign", "target/app.jar", "--input", "orders=orders.jsonl", "--seeds=20");
+        assertHolds("campaign", "--allow-programs");
     }
 
     @Test
     void rowsAndStoryAreAsStored() throws Exception {
         String snapshot = "--snapshot=src/test/snapshots";
-        assertHolds("run", "target/app.jar", "--input", "orders=orders.jsonl", snapshot);
+        assertHolds("run", "--allow-programs", snapshot);
     }
 
     /** Fails with the report of Stormglass unless the verdict is "holds". */

@@ -9,13 +9,8 @@ import org.junit.jupiter.api.Test;
 class FaultsIT {
     @Test
     void noWordIsLost() throws Exception {
-        Process process = new ProcessBuilder(
-                        System.getProperty("stormglass", "stormglass"),
-                        "campaign",
-                        "target/topology.jar",
-                        "--storm=target/storm",
-                        "--input=sentences=lines.txt",
-                        "--seeds=20")
+        String program = System.getProperty("stormglass", "stormglass");
+        Process process = new ProcessBuilder(program, "campaign", "--allow-programs")
                 .redirectErrorStream(true)
                 .start();
         String report = new String(process.getInputStream().readAllBytes(), UTF_8);

@@ -1,0 +1,263 @@
+//! A parsed command line, and the options that all kinds of job share.
+
+use std::ffi::OsString;
+use std::io::IsTerminal;
+use std::path::PathBuf;
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use stormglass_runner::fault::line::without_none;
+use stormglass_sim::settings::TreeNode;
+
+use crate::exit::CommandError;
+use crate::help::heading;
+use crate::text::page::{self, printable};
+use crate::{progress, shell, stderr, values};
+
+/// The options of all commands.
+#[derive(Clone, Debug, Args)]
+#[command(about = None, long_about = None)]
+pub struct GlobalOptions {
+    /// Print the full report
+    #[arg(short, long, global = true, help_heading = heading::GENERAL)]
+    pub verbose: bool,
+    /// Show no progress
+    #[arg(short, long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
+    pub quiet: bool,
+    /// Let a scenario, a project file or a case start the programs that it names
+    #[arg(long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
+    pub allow_programs: bool,
+}
+
+impl GlobalOptions {
+    /// Sets the detail of all later output.
+    pub fn apply(&self) {
+        if self.verbose {
+            page::set_verbose();
+        }
+        if self.quiet {
+            progress::set_quiet();
+        }
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct FaultOption {
+    /// Inject only this fault, e.g. "crash worker-1 at 2s", or `none`; may be repeated
+    ///
+    /// FAULT is the one-line form of a table [[fault]], or such a table in braces.
+    #[arg(long = "fault", value_name = "FAULT", help_heading = heading::FAULTS)]
+    faults: Vec<String>,
+}
+
+/// The options that choose one run of a job.
+#[derive(Clone, Debug, Args)]
+pub(super) struct SeedOptions {
+    /// Seed of all random choices
+    ///
+    /// It is decimal, or hexadecimal after 0x. The same seed gives the same run on any machine.
+    #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
+    #[arg(allow_negative_numbers = true, help_heading = heading::FAULTS)]
+    pub(super) seed: u64,
+    #[command(flatten)]
+    faults: FaultOption,
+}
+
+/// The forms in which `run` and `replay` report a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct OutputOptions {
+    /// Print the result as JSON
+    #[arg(long, help_heading = heading::OUTPUT)]
+    pub json: bool,
+    /// Print what happened, event by event
+    #[arg(long, conflicts_with = "json", help_heading = heading::OUTPUT, hide_short_help = true)]
+    pub timeline: bool,
+    /// Print the faults, elections, restarts and recoveries as stable text
+    #[arg(long, conflicts_with_all = ["json", "timeline"], help_heading = heading::OUTPUT)]
+    pub story: bool,
+    /// Compare the rows and the story with the snapshots in this folder
+    ///
+    /// The command fails if rows.txt or story.txt differs from the run, or is missing.
+    #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
+    pub snapshot: Option<PathBuf>,
+    /// With --snapshot: store the rows and the story of this run
+    #[arg(long, requires = "snapshot", help_heading = heading::OUTPUT)]
+    pub accept: bool,
+    /// Write the run as a page for a browser
+    ///
+    /// The page is a single file that needs no network.
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
+    pub html: Option<PathBuf>,
+    /// Also write the verdict as JUnit XML
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
+    pub junit: Option<PathBuf>,
+    /// Write the rows of the sinks as JSON lines; `-` is standard output
+    ///
+    /// Each line has the sink and the fields. For a job on the simulated cluster it also has the
+    /// time at which the row became visible, and the kind of change.
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
+    pub rows: Option<PathBuf>,
+    /// With --rows: write the sorted final table instead of the changes
+    #[arg(long = "final", requires = "rows", help_heading = heading::OUTPUT)]
+    pub final_table: bool,
+}
+
+/// An argument that the user or a project file has given.
+#[derive(Clone, Debug)]
+pub struct GivenOption {
+    pub definition: Arg,
+    /// The values as they are repeated in printed commands. Empty for a flag.
+    pub values: Vec<String>,
+}
+
+impl GivenOption {
+    pub fn id(&self) -> &str {
+        self.definition.get_id().as_str()
+    }
+
+    pub fn words(&self) -> Vec<String> {
+        match self.definition.get_long() {
+            None if self.definition.is_last_set() => [&["--".into()], &self.values[..]].concat(),
+            None => self.values.clone(),
+            Some(flag) if self.values.is_empty() => vec![format!("--{flag}")],
+            // Such a value would be taken for the next option.
+            Some(name) if self.values.iter().any(|value| value.starts_with('-')) => {
+                self.values.iter().map(|value| format!("--{name}={value}")).collect()
+            }
+            Some(name) => shell::options(name, &self.values),
+        }
+    }
+}
+
+/// Whether an argument describes a job, and not the seeds, the execution or the report.
+pub(super) fn describes_job(argument: &Arg) -> bool {
+    let is_about_seeds = ["seed", "seeds", "max_unjudged"].contains(&argument.get_id().as_str());
+    match argument.get_help_heading() {
+        Some(heading::OUTPUT | heading::EXECUTION | heading::EXPLAIN) => false,
+        // Of these, only the place of an installation has a value.
+        Some(heading::GENERAL) => argument.get_action().takes_values(),
+        _ => !is_about_seeds,
+    }
+}
+
+/// Returns the definitions of a group of options, for [`JobKind::options`].
+///
+/// [`JobKind::options`]: crate::job::JobKind::options
+pub fn definitions<T: Args>() -> Vec<Arg> {
+    T::augment_args(Command::new("")).get_arguments().cloned().collect()
+}
+
+/// The arguments of a command. Each getter takes the id of an argument, and answers as if it was
+/// not given if the command has no such argument.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    pub command: String,
+    /// The whole command line, including the keys of the project file.
+    pub words: Vec<OsString>,
+    /// The matches of the program, above those of the command.
+    pub all_matches: ArgMatches,
+    /// The arguments after `--` are last.
+    pub given: Vec<GivenOption>,
+    /// The project file that has added arguments, if one has.
+    pub file: Option<PathBuf>,
+    /// The paths among the arguments of that file.
+    pub file_paths: Vec<String>,
+    /// Whether the process exits after this command, so that memory need not be freed.
+    pub ends_process: bool,
+}
+
+impl Options {
+    /// Parses a command line whose first word is the program.
+    ///
+    /// # Errors
+    /// If the words are invalid, or ask for help.
+    pub fn parse(root: &Command, words: Vec<OsString>) -> Result<Options, clap::Error> {
+        let mut root = root.clone();
+        let all_matches = root.try_get_matches_from_mut(&words)?;
+        let (name, matches) = all_matches.subcommand().expect("a command is required");
+        let command = root.find_subcommand(name).expect("it has matched");
+        let mut given = Vec::new();
+        for id in matches.ids().map(|id| id.as_str()) {
+            if let Some(definition) = command.get_arguments().find(|known| known.get_id() == id)
+                && matches.value_source(id) == Some(ValueSource::CommandLine)
+            {
+                let raw = matches.get_raw(id).filter(|_| definition.get_action().takes_values());
+                let values = raw.into_iter().flatten().map(|value| value.to_string_lossy().into());
+                given
+                    .push(GivenOption { definition: definition.clone(), values: values.collect() });
+            }
+        }
+        given.sort_by_key(|option| option.definition.is_last_set());
+        Ok(Options { command: name.into(), words, given, all_matches, ..Options::default() })
+    }
+
+    fn matches(&self) -> &ArgMatches {
+        self.all_matches.subcommand().map_or(&self.all_matches, |(_, matches)| matches)
+    }
+
+    /// Reads a group of options, all of which the command must have.
+    pub fn parsed<T: FromArgMatches>(&self) -> Result<T, clap::Error> {
+        T::from_arg_matches(self.matches())
+    }
+
+    pub fn is_given(&self, id: &str) -> bool {
+        self.given.iter().any(|option| option.id() == id)
+    }
+
+    /// Returns the values of an argument whose parser gives a `T`.
+    pub fn values<T: Clone + Send + Sync + 'static>(&self, id: &str) -> Vec<T> {
+        self.matches().try_get_many(id).ok().flatten().into_iter().flatten().cloned().collect()
+    }
+
+    pub fn value<T: Clone + Send + Sync + 'static>(&self, id: &str) -> Option<T> {
+        self.values(id).pop()
+    }
+
+    /// Returns the lines and tables of `--fault`, which replace all faults of the job. `None`
+    /// without the option.
+    ///
+    /// # Errors
+    /// If `none` stands beside a fault, or a table is no TOML.
+    pub fn faults(&self) -> Result<Option<Vec<TreeNode>>, CommandError> {
+        let (texts, mut faults) = (self.values::<String>("faults"), Vec::new());
+        for text in without_none(&texts)? {
+            faults.push(match text.starts_with('{') {
+                true => toml::de::ValueDeserializer::parse(text)
+                    .and_then(serde::Deserialize::deserialize)
+                    .map_err(|error| format!("fault `{text}`: {}", error.message()))?,
+                false => text.as_str().into(),
+            });
+        }
+        Ok((!texts.is_empty()).then_some(faults))
+    }
+
+    /// Returns the words of the arguments that describe the job.
+    pub fn job_words(&self) -> Vec<String> {
+        let given = self.given.iter().filter(|option| describes_job(&option.definition));
+        given.flat_map(GivenOption::words).collect()
+    }
+
+    /// Lets `source`, a file that the user may not have written, start a `program`. On a terminal
+    /// the user is asked.
+    ///
+    /// # Errors
+    /// Without `--allow-programs`, or the answer "y".
+    pub fn ask_consent(&self, source: &str, program: &str) -> Result<(), CommandError> {
+        let problem = printable(&format!("{source}: this file starts {program}"));
+        let mut answer = String::new();
+        let is_allowed = self.is_given("allow_programs");
+        if !is_allowed && std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
+            stderr::write(format_args!("{problem}. Do you trust it? [y/N] "));
+            std::io::stdin().read_line(&mut answer)?;
+        }
+        match is_allowed || ["y", "yes"].contains(&answer.trim()) {
+            true => Ok(()),
+            false => Err(format!("{problem}\nhelp: if you trust it, add --allow-programs").into()),
+        }
+    }
+}
+
+/// Returns the arguments of `run` for one seed of the job that `job_words` describe.
+pub fn run_arguments(job_words: &[String], seed: u64) -> Vec<String> {
+    [vec!["run".to_string()], shell::options("seed", [seed]), job_words.to_vec()].concat()
+}

@@ -1,0 +1,113 @@
+//! The kinds of job that run as processes of their own against the simulated Kafka: a Kafka
+//! application in a jar or behind a command, and a Storm topology.
+//!
+//! `options` turns arguments into a `job`, and `case` runs and saves one seed. `report` has the
+//! pages, `history` the events, and `sentences` the findings. `storm` has what a topology adds.
+
+use std::rc::Rc;
+
+use clap::Arg;
+use stormglass_harness::campaign::manifest::SavedJob;
+use stormglass_harness::case_file::CaseFile;
+use stormglass_harness::command::CLUSTER_COMMANDS;
+use stormglass_harness::command::options::{Options, definitions};
+use stormglass_harness::job::{Case, Job, JobKind, Result};
+
+use super::classify::{Classifier, Kind};
+use super::cluster::RunOptions;
+use super::cluster::explain::ExplainArgs;
+use crate::cli::program::ProgramArgs;
+use crate::cli::script::ScriptArgs;
+
+#[cfg(feature = "kafka")]
+mod case;
+#[cfg(feature = "kafka")]
+mod history;
+#[cfg(feature = "kafka")]
+mod job;
+#[cfg(feature = "kafka")]
+mod options;
+#[cfg(feature = "kafka")]
+mod report;
+#[cfg(feature = "kafka")]
+mod sentences;
+#[cfg(feature = "kafka")]
+mod storm;
+
+/// Ids of the options that act only on a jar, on a command, and on a topology.
+const JAR_OPTIONS: [&str; 6] =
+    ["class", "class_path", "allow_access", "arguments", "kafka_config", "properties"];
+const COMMAND_OPTIONS: [&str; 2] = ["program", "port"];
+const STORM_OPTIONS: [&str; 2] = ["storm", "tuples"];
+/// Ids of the options that all applications share with the jobs of the simulated cluster.
+const SHARED_OPTIONS: [&str; 4] = ["inputs", "allowed", "logs", "all"];
+
+pub(super) struct ApplicationKind {
+    pub(super) kind: Kind,
+    pub(super) classifier: Rc<Classifier>,
+}
+
+impl JobKind for ApplicationKind {
+    fn name(&self) -> &'static str {
+        self.kind.name()
+    }
+
+    fn noun(&self) -> &'static str {
+        self.kind.noun()
+    }
+
+    fn options(&self, command: &str) -> Vec<Arg> {
+        let mut shared = match command {
+            "run" => definitions::<RunOptions>(),
+            "explain" => definitions::<ExplainArgs>(),
+            "campaign" | "fault-plan" => Vec::new(),
+            // These commands refuse an application by its kind, not by its options.
+            _ if CLUSTER_COMMANDS.contains(&command) => {
+                return definitions::<ProgramArgs>()
+                    .into_iter()
+                    .map(|arg| arg.hide(true))
+                    .collect();
+            }
+            _ => return Vec::new(),
+        };
+        let id_is_in = |option: &Arg, ids: &[&str]| ids.contains(&option.get_id().as_str());
+        shared.extend(definitions::<ScriptArgs>());
+        shared.retain(|option| id_is_in(option, &SHARED_OPTIONS) || id_is_in(option, &JAR_OPTIONS));
+        let of_others = match self.kind {
+            Kind::KafkaCommand => [&JAR_OPTIONS[..], &STORM_OPTIONS].concat(),
+            Kind::StormJar => COMMAND_OPTIONS.to_vec(),
+            _ => [COMMAND_OPTIONS, STORM_OPTIONS].concat(),
+        };
+        shared.extend(definitions::<ProgramArgs>());
+        shared.retain(|option| !id_is_in(option, &of_others));
+        shared
+    }
+
+    fn recognizes(&self, name: &str, options: &Options) -> bool {
+        self.classifier.classify(name, options).0 == self.kind
+    }
+
+    fn open(&self, name: &str, options: &Options) -> Result<Vec<Box<dyn Job>>> {
+        Ok(vec![job::open(self.kind, name, options)?])
+    }
+
+    fn restore(&self, saved: &SavedJob, _: &[String], options: &Options) -> Result<Box<dyn Job>> {
+        job::restore(self.kind, saved, options)
+    }
+
+    fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>> {
+        job::read_case(self.kind, file, options)
+    }
+}
+
+#[cfg(not(feature = "kafka"))]
+mod job {
+    pub(super) use refuse as open;
+    pub(super) use refuse as read_case;
+    pub(super) use refuse as restore;
+
+    pub(super) fn refuse<T, R>(kind: super::Kind, _: T, _: &super::Options) -> super::Result<R> {
+        let help = "build it with `--features kafka`; released programs have that";
+        Err(format!("this build cannot run {}\nhelp: {help}", kind.noun()).into())
+    }
+}

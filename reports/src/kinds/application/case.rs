@@ -1,0 +1,339 @@
+//! One run of an application, and its case file: the job with its input, the plan, and the run as
+//! it was checked.
+
+use std::sync::{Arc, OnceLock};
+
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+use stormglass_harness::campaign::job_count;
+use stormglass_harness::case_file::{BUILD, CaseFile};
+use stormglass_harness::command::options::Options;
+use stormglass_harness::job::{
+    Case, OnProgress, Replay, Result, Run, ShrinkSummary, SinkRows, explanation,
+};
+use stormglass_programs::job::ProgramJob;
+use stormglass_programs::judge::JudgedRun;
+use stormglass_programs::plan::ProgramPlan;
+use stormglass_programs::run::OnLine;
+use stormglass_programs::testbed::{Testbed, Unprepared};
+use stormglass_runner::case_header::CaseHeader;
+use stormglass_runner::fault::{FaultKind, ProtocolFault};
+use stormglass_runner::parallel::{self, Next};
+use stormglass_runner::shrink::ShrinkBudget;
+use stormglass_sim::time::Instant;
+
+use super::report::ProgramReport;
+use super::{history, options, sentences};
+use crate::command::progress::StatusLine;
+use crate::command::result::CommandResult;
+use crate::kinds::classify::Kind;
+use crate::page::{Terminal, printable};
+use crate::report::{Page, PagePart};
+use crate::shell;
+use crate::stderr::note;
+use crate::text::words::{instant, plural};
+
+/// Number of runs with which `replay` tries a case in real time.
+const REPLAYS: u64 = 5;
+/// An application in real time mostly waits.
+const RUNS_PER_CPU: usize = 2;
+
+/// The reference of a job, or the run without faults that has failed instead.
+type Prepared = std::result::Result<Testbed, Box<JudgedRun>>;
+
+/// A job with its reference, which is learned when the first run needs it.
+pub(super) struct Application {
+    pub(super) kind: Kind,
+    pub(super) job: ProgramJob,
+    /// The file that names the job, unless the command line does. It needs the user's consent.
+    source: Option<String>,
+    options: Options,
+    prepared: OnceLock<Prepared>,
+}
+
+fn print_line(at: Instant, instance: usize, line: &str) {
+    note!("{} instance-{}: {}", instant(at), instance + 1, printable(line));
+}
+
+impl Application {
+    pub(super) fn new(
+        kind: Kind,
+        job: ProgramJob,
+        source: Option<String>,
+        options: &Options,
+    ) -> Arc<Self> {
+        Arc::new(Application {
+            kind,
+            job,
+            source,
+            options: options.clone(),
+            prepared: OnceLock::new(),
+        })
+    }
+
+    pub(super) fn parallel_runs(&self, requested: Option<usize>) -> usize {
+        match (self.job.has_fixed_port(), self.job.is_repeatable()) {
+            (true, _) => 1,
+            (_, true) => job_count(requested),
+            (_, false) => requested.unwrap_or(RUNS_PER_CPU * job_count(None)),
+        }
+    }
+
+    fn on_line(&self) -> OnLine<'static> {
+        if self.options.is_given("logs") { &print_line } else { &|_, _, _| {} }
+    }
+
+    /// Makes the runs without faults, unless they are made. If one fails, the inner error is that
+    /// run.
+    pub(super) fn testbed(&self) -> Result<std::result::Result<&Testbed, Box<JudgedRun>>> {
+        let prepared = match self.prepared.get() {
+            Some(prepared) => prepared,
+            None => {
+                let prepared = self.prepare()?;
+                self.prepared.get_or_init(|| prepared)
+            }
+        };
+        Ok(prepared.as_ref().map_err(Clone::clone))
+    }
+
+    fn prepare(&self) -> Result<Prepared> {
+        let replay = vec!["--allow-programs".into()];
+        shell::set_needed_options(shell::NeededOptions { run: Vec::new(), replay });
+        if let Some(source) = &self.source {
+            self.options.ask_consent(source, &sentences::command(&self.job))?;
+        }
+        let (status, jobs) = (StatusLine::start(), self.parallel_runs(self.options.value("jobs")));
+        status.show_and_log(&format!(
+            "{}: learning its output from runs without faults",
+            self.job.name
+        ));
+        match Testbed::prepare(self.job.clone(), jobs, self.on_line()) {
+            Ok(testbed) => options::check_names(&testbed).and(Ok(Ok(testbed))),
+            Err(Unprepared::Invalid(mistake)) => Err(mistake.into()),
+            Err(Unprepared::Unfit(run)) => Ok(Err(run)),
+        }
+    }
+
+    pub(super) fn finished(self: &Arc<Self>, run: JudgedRun) -> Box<dyn Run> {
+        Box::new(ApplicationRun { application: self.clone(), run, shrunk: None })
+    }
+}
+
+/// The source of a plan.
+pub(super) enum Origin {
+    /// A seed, and the faults that replace those that it draws.
+    Seed(u64, Option<Vec<ProtocolFault>>),
+    /// A case file. Its run lacks the rows of the sinks.
+    File(ProgramPlan, Box<JudgedRun>),
+}
+
+pub(super) struct ApplicationCase {
+    pub(super) application: Arc<Application>,
+    pub(super) origin: Origin,
+}
+
+fn take<T: DeserializeOwned>(
+    keys: &mut Map<String, Value>,
+    key: &str,
+) -> std::result::Result<T, String> {
+    let value = keys.remove(key).ok_or(format!("`{key}` is missing"))?;
+    serde_json::from_value(value).map_err(|error| format!("`{key}`: {error}"))
+}
+
+pub(super) fn parse(file: &CaseFile) -> std::result::Result<(ProgramJob, Origin), String> {
+    let mut keys = file.keys.clone();
+    let (job, plan) = (take(&mut keys, "application")?, take(&mut keys, "plan")?);
+    let run: Box<JudgedRun> = take(&mut keys, "run")?;
+    run.outcome.check_indexes()?;
+    Ok((job, Origin::File(plan, run)))
+}
+
+pub(super) fn lines(faults: &[ProtocolFault]) -> Vec<String> {
+    faults.iter().map(ToString::to_string).collect()
+}
+
+/// A run in real time has no digest that another run could match.
+pub(super) fn digest(job: &ProgramJob, run: &JudgedRun) -> String {
+    if job.is_repeatable() { run.outcome.digest.clone() } else { String::new() }
+}
+
+/// Returns the word for a fault that tells it from others in the name of a failure.
+fn kind_of(fault: &ProtocolFault) -> String {
+    if fault.kind == FaultKind::Command { fault.command.clone() } else { fault.kind.to_string() }
+}
+
+pub(super) fn fault_kinds(run: &JudgedRun) -> impl Iterator<Item = String> {
+    run.outcome.faults().map(|(index, _)| kind_of(&run.outcome.plan.faults[index]))
+}
+
+impl ApplicationCase {
+    fn plan(&self, testbed: &Testbed) -> ProgramPlan {
+        match &self.origin {
+            Origin::Seed(seed, faults) => testbed.plan(*seed, faults.as_deref()),
+            Origin::File(plan, _) => plan.clone(),
+        }
+    }
+
+    fn checked_run(&self) -> Result<JudgedRun> {
+        let testbed = match self.application.testbed()? {
+            Ok(testbed) => testbed,
+            Err(unfit) => return Ok(*unfit),
+        };
+        let plan = self.plan(testbed);
+        if self.application.options.is_given("logs") {
+            note!("seed {}:", plan.seed);
+        }
+        Ok(testbed.run(&plan, self.application.on_line())?)
+    }
+}
+
+impl Case for ApplicationCase {
+    fn run(&self) -> Result<Box<dyn Run>> {
+        Ok(self.application.finished(self.checked_run()?))
+    }
+
+    /// The faults of a seed aim at the requests of the run without faults.
+    fn faults(&self) -> Result<Vec<String>> {
+        let help = "help: `run` says why";
+        let testbed = self.application.testbed()?;
+        let testbed =
+            testbed.map_err(|_| format!("the job does not work without faults\n{help}"))?;
+        Ok(lines(&self.plan(testbed).faults))
+    }
+
+    /// In real time, the worst of several runs counts.
+    fn replay(&self, recorded: &CaseHeader) -> Result<Replay> {
+        let application = &self.application;
+        if application.job.is_repeatable() || application.testbed()?.is_err() {
+            return Ok(Replay::of(self.run()?));
+        }
+        let (mut runs, threads) = (Vec::new(), application.parallel_runs(None));
+        parallel::run(&|_| self.checked_run(), threads, 0..REPLAYS, &|_| true, |run| {
+            runs.push(run);
+            Next::Continue
+        })?;
+        let is_same =
+            |run: &JudgedRun| run.signature().map(|own| own.invariant) == recorded.invariant;
+        let same = runs.iter().filter(|run| is_same(run)).count();
+        let worst = runs.into_iter().max_by_key(|run| (run.verdict(), is_same(run)));
+        let remark = format!("the recorded result came again in {same} of {REPLAYS} runs\n");
+        Ok(Replay { remark, ..Replay::of(application.finished(worst.expect("one has run"))) })
+    }
+
+    /// A case file has the history of its run, so no program starts.
+    fn explain(&self, is_json: bool) -> Result<CommandResult> {
+        let run = match &self.origin {
+            Origin::File(_, run) => (**run).clone(),
+            Origin::Seed(..) => self.checked_run()?,
+        };
+        let history = history::explanation(&run, self.application.options.is_given("all"));
+        let run = self.application.finished(run);
+        let mut page = run.contents(Terminal::of_stdout());
+        page.add(PagePart::of_table("History", history));
+        Ok(explanation(&*run, page, is_json))
+    }
+}
+
+struct ApplicationRun {
+    application: Arc<Application>,
+    run: JudgedRun,
+    shrunk: Option<ShrinkSummary>,
+}
+
+impl ApplicationRun {
+    fn report(&self) -> ProgramReport<'_> {
+        let testbed = self.application.prepared.get().and_then(|prepared| prepared.as_ref().ok());
+        let reference = testbed.map(|testbed| &testbed.reference);
+        ProgramReport { job: &self.application.job, reference, run: &self.run }
+    }
+}
+
+impl Run for ApplicationRun {
+    fn header(&self) -> CaseHeader {
+        let (Application { kind, job, .. }, run) = (&*self.application, &self.run);
+        let invariant = run.signature().map(|signature| signature.invariant);
+        let header = CaseHeader::new(
+            kind.name(),
+            digest(job, run),
+            run.verdict().name(),
+            invariant.as_deref(),
+        );
+        CaseHeader { program: BUILD.clone(), ..header }
+    }
+
+    fn seed(&self) -> Option<u64> {
+        Some(self.run.outcome.plan.seed)
+    }
+
+    /// The plan and the job are for people to edit. The run is one long line.
+    fn case_file(&self) -> Result<String> {
+        let indented = |value: Value| format!("{value:#}").replace('\n', "\n  ");
+        let plan = indented(json!(self.run.outcome.plan));
+        let job = indented(json!(self.application.job));
+        let mut saved = self.run.clone();
+        saved.outcome.sinks.clear();
+        let run = json!(saved);
+        let input =
+            format!("{{\n  \"plan\": {plan},\n  \"application\": {job},\n  \"run\": {run}\n}}");
+        Ok(self.header().to_json(&input))
+    }
+
+    fn contents(&self, _: Terminal) -> Page {
+        let mut page = self.report().page();
+        if let Some(shrunk) = &self.shrunk {
+            page.lead.line("shrunk", format!("in {}", plural(shrunk.runs, "run")));
+        }
+        page
+    }
+
+    fn story(&self) -> String {
+        history::story(&self.run.outcome)
+    }
+
+    fn shrink(&self, budget: ShrinkBudget, on_progress: OnProgress<'_>) -> Result<Box<dyn Run>> {
+        let application = self.application.clone();
+        let help = "help: `explain` shows the failure";
+        let testbed = self.application.testbed()?;
+        let testbed = testbed.map_err(|_| format!("the job fails without any fault\n{help}"))?;
+        let budget = ShrinkBudget { jobs: application.parallel_runs(Some(budget.jobs)), ..budget };
+        let (run, runs) = testbed.shrink(&self.run, budget, on_progress);
+        let summary = ShrinkSummary {
+            runs,
+            ended_early: runs >= budget.runs,
+            faults: run.outcome.faults().count() as u64,
+            input: testbed.input_records() as u64,
+            fault_kinds: fault_kinds(&run).collect(),
+            json: json!({ "runs": runs }),
+        };
+        Ok(Box::new(ApplicationRun { application, run, shrunk: Some(summary) }))
+    }
+
+    fn shrink_summary(&self) -> Option<ShrinkSummary> {
+        self.shrunk.clone()
+    }
+
+    fn rows(&self, is_final: bool) -> SinkRows {
+        self.report().rows(is_final)
+    }
+
+    /// The campaign names the rules of the sinks once.
+    fn failure_text(&self, _: &str, terminal: Terminal) -> String {
+        ProgramReport { reference: None, ..self.report() }.page().text(terminal)
+    }
+
+    fn timeline(&self) -> String {
+        history::timeline(&self.run.outcome)
+    }
+
+    fn html(&self, command: &str) -> Result<String> {
+        Ok(self.report().html(self.page(command, Terminal::NONE)))
+    }
+
+    fn details(&self) -> Map<String, Value> {
+        self.report().details()
+    }
+
+    fn rows_snapshot(&self) -> String {
+        self.report().rows_text()
+    }
+}

@@ -1,0 +1,198 @@
+//! The job that a command line describes.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path};
+
+use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
+use stormglass_harness::exit::CommandError;
+use stormglass_harness::output;
+use stormglass_programs::job::{Executable, InputTopic, ProgramJob};
+use stormglass_programs::outcome::EFFECTS;
+use stormglass_programs::platform::Platform;
+use stormglass_programs::rows::Shape;
+use stormglass_programs::testbed::Testbed;
+use stormglass_sim::settings::suggest;
+
+use super::storm;
+use crate::cli::program::ProgramArgs;
+use crate::cli::script::ScriptArgs;
+use crate::files::jars::jars_in;
+use crate::kinds::classify::Kind;
+
+const DEFAULT_INSTANCES: u8 = 2;
+const DEFAULT_PARTITIONS: u32 = 3;
+
+/// `path` is that of a jar or a Flux file, and empty for a command.
+pub(super) fn job(
+    kind: Kind,
+    path: &str,
+    script: &ScriptArgs,
+    args: &ProgramArgs,
+) -> Result<ProgramJob, CommandError> {
+    let (name, mut executable) = match &args.program {
+        Some(line) => command(line, path, args.port)?,
+        None => jar(path, script, args),
+    };
+    let mut platform = Platform::Kafka;
+    if let (Kind::StormJar, Executable::Jar { class_path, .. }) = (kind, &mut executable) {
+        platform = storm::platform(class_path, args)?;
+    }
+    refuse_secrets(args, &script.jar.arguments)?;
+    let topics = || script.inputs.iter().map(|(topic, _)| topic.as_str());
+    let named =
+        args.key_fields.iter().map(|it| &it.0).chain(args.avro_schemas.iter().map(|it| &it.0));
+    if let Some(topic) = named.into_iter().find(|topic| topics().all(|input| input != *topic)) {
+        return Err(format!("`{topic}` is no input\nhelp: add --input {topic}=FILE").into());
+    }
+    let is_inside = |file: &String| {
+        Path::new(file)
+            .components()
+            .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+    };
+    if let Some(file) = args.effects.as_ref().filter(|file| !is_inside(file)) {
+        let help = "each run needs a file of its own: name a relative path, or pass {effects}";
+        return Err(format!("--effects {file} is outside the folder of a run\nhelp: {help}").into());
+    }
+    if args.effects.is_some() && args.program.as_ref().is_some_and(|line| line.starts_with("cd ")) {
+        let help = "start Stormglass in the folder of the command, or write to $STORMGLASS_EFFECTS";
+        return Err(
+            format!("--effects needs a command that stays in its folder\nhelp: {help}").into()
+        );
+    }
+    if let Some(sink) = args.tables.iter().find(|sink| args.streams.contains(sink)) {
+        return Err(format!("`{sink}` cannot be a table and a stream\nhelp: choose one").into());
+    }
+    let mut inputs = Vec::new();
+    for (topic, file) in &script.inputs {
+        let schema = args.avro_schemas.iter().find(|(named, _)| named == topic);
+        inputs.push(InputTopic {
+            topic: topic.clone(),
+            file: file.display().to_string(),
+            lines: output::read(file)?.lines().map(String::from).collect(),
+            key_field: args
+                .key_fields
+                .iter()
+                .find(|(named, _)| named == topic)
+                .map(|it| it.1.clone()),
+            avro_schema: schema.map(|(_, file)| output::read(file)).transpose()?,
+        });
+    }
+    let tables = args.tables.iter().map(|sink| (sink.clone(), Shape::Table));
+    Ok(ProgramJob {
+        name,
+        executable,
+        variables: args.variables.iter().cloned().collect(),
+        inputs,
+        instances: args
+            .instances
+            .unwrap_or(if args.port.is_some() { 1 } else { DEFAULT_INSTANCES })
+            .into(),
+        partitions: args.partitions.unwrap_or(DEFAULT_PARTITIONS),
+        guarantee: serde_json::from_value(args.guarantee.clone().into())?,
+        allowed: script.allowed.clone(),
+        shapes: tables
+            .chain(args.streams.iter().map(|sink| (sink.clone(), Shape::Stream)))
+            .collect(),
+        ignored: args.ignored.clone(),
+        effects_file: args.effects.clone(),
+        printed: args.printed.clone(),
+        quiet_millis: args.quiet_time.map(|time| time.as_millis() as u64),
+        platform,
+    })
+}
+
+fn name_of(path: &str) -> String {
+    Path::new(path).file_stem().unwrap_or_default().display().to_string()
+}
+
+/// Returns the name of the job, too: that of the last file in the command, or else its program.
+fn command(
+    line: &str,
+    path: &str,
+    port: Option<u16>,
+) -> Result<(String, Executable), CommandError> {
+    if !path.is_empty() {
+        let help = "name a job, or a command with --program";
+        return Err(format!("`{path}` and --program are two jobs\nhelp: {help}").into());
+    }
+    // A project file in another folder starts its command with `cd FOLDER &&`.
+    let (folder, rest) =
+        line.strip_prefix("cd ").and_then(|rest| rest.split_once(" && ")).unwrap_or(("", line));
+    let mut words = rest.split_whitespace();
+    let file = words.clone().rfind(|word| Path::new(folder).join(word).is_file()).or(words.next());
+    let name = name_of(file.ok_or("--program is empty\nhelp: name a command")?);
+    Ok((name, Executable::Command { line: line.into(), port }))
+}
+
+/// Returns the name of the job, too. Storm's own class runs a Flux file.
+fn jar(path: &str, script: &ScriptArgs, args: &ProgramArgs) -> (String, Executable) {
+    let mut class_path = Vec::from_iter(path.ends_with(".jar").then(|| path.to_string()));
+    let (mut class, mut arguments) = (script.jar.class.clone(), script.jar.arguments.clone());
+    if class_path.is_empty() {
+        class = Some(storm::FLUX.into());
+        arguments.extend(["--no-splash".into(), "--no-detail".into(), path.into()]);
+    }
+    for path in &script.jar.class_path {
+        // A folder stands for its classes and for its jars.
+        class_path.extend([path.display().to_string()].into_iter().chain(jars_in(path)));
+    }
+    let executable = Executable::Jar {
+        class_path,
+        class,
+        arguments,
+        settings: BTreeMap::from_iter(args.kafka_config.iter().cloned()),
+        properties: BTreeMap::from_iter(args.properties.iter().cloned()),
+        open_folders: script.jar.allow_access.clone(),
+    };
+    (name_of(path), executable)
+}
+
+/// Cases and reports repeat the options.
+fn refuse_secrets(args: &ProgramArgs, arguments: &[String]) -> Result<(), CommandError> {
+    let secrets = &mut Secrets::default();
+    let mut pairs = args.variables.iter().chain(&args.kafka_config).chain(&args.properties);
+    let named = pairs.find(|(name, value)| hide_value(name, value, secrets) != *value);
+    let command = args.program.iter().flat_map(|line| line.split_whitespace());
+    let words = Vec::from_iter(command.chain(arguments.iter().map(String::as_str)));
+    let place = match named {
+        Some((name, _)) => format!("`{name}`"),
+        None if hide_arguments("arguments", &words, secrets) != words => "an argument".into(),
+        None => return Ok(()),
+    };
+    let help =
+        "export it instead: a program inherits the environment, and Kafka asks for no password";
+    Err(format!("{place} looks like a secret, which a case would store\nhelp: {help}").into())
+}
+
+/// Refuses the options that name something that the program does not have.
+pub(super) fn check_names(Testbed { job, reference, .. }: &Testbed) -> Result<(), CommandError> {
+    let sinks = &reference.run.sinks;
+    storm::check_ignored(job, reference)?;
+    storm::check_promise(job, reference)?;
+    let mut named = job.shapes.keys().map(String::as_str).chain(job.allowed_sinks());
+    if let Some(sink) = named.find(|sink| !sinks.contains_key(*sink)) {
+        let help = suggest(sink, sinks.keys().map(String::as_str), "sinks");
+        return Err(format!("the program writes no rows to `{sink}`\nhelp: {help}").into());
+    }
+    if !job.allowed.is_empty() && reference.rules.is_empty() {
+        return Err("--allow has no effect, because no sink is compared\nhelp: remove it".into());
+    }
+    if (job.effects_file.is_some() || job.printed.is_some()) && !sinks.contains_key(EFFECTS) {
+        let help = "check the file of --effects, or the text of --printed; --logs shows the output";
+        return Err(format!("the program has no effects\nhelp: {help}").into());
+    }
+    if let Some(name) = job.ignored.iter().find(|name| reference.is_unknown_part(name)) {
+        let help = "name a sink, or a part such as `value.id`; `run --rows -` shows the rows";
+        return Err(format!("--ignore {name} matches nothing\nhelp: {help}").into());
+    }
+    if let Executable::Jar { settings, .. } = &job.executable
+        && let Some(name) =
+            settings.keys().find(|name| !reference.run.taken_settings.contains(*name))
+    {
+        let help = "write its name as Kafka's documentation does, without a prefix";
+        return Err(
+            format!("no client of the program has the setting `{name}`\nhelp: {help}").into()
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,277 @@
+//! The report of one run of a program, as a page, as JSON and for a browser.
+
+use serde_json::{Map, Value, json};
+use stormglass_harness::html::document::{Document, Section};
+use stormglass_harness::job::{SinkRows, keys_of};
+use stormglass_programs::cause::Cause;
+use stormglass_programs::job::ProgramJob;
+use stormglass_programs::judge::{Doubt, JudgedRun, ProgramFinding};
+use stormglass_programs::outcome::{Ending, ProgramEvent, ProgramOutcome};
+use stormglass_programs::plan::Arrival;
+use stormglass_programs::reference::{Reference, SinkRule};
+use stormglass_programs::rows::{Row, Shape};
+use stormglass_programs::storm::trace::Trace;
+use stormglass_programs::testbed::Testbed;
+
+use super::sentences::{self, named_parts, quoted};
+use super::{history, storm};
+use crate::report::{Page, PagePart, Urgency};
+use crate::text::words::{instant, join_with_and, plural};
+
+/// Maximum number of rows of each kind that a finding shows.
+const MAX_SHOWN_ROWS: usize = 3;
+const MAX_SHOWN_ERRORS: usize = 6;
+
+#[derive(Clone, Copy)]
+pub(super) struct ProgramReport<'a> {
+    pub(super) job: &'a ProgramJob,
+    /// `None` for a saved run, and for one that was to be the reference.
+    pub(super) reference: Option<&'a Reference>,
+    pub(super) run: &'a JudgedRun,
+}
+
+/// Says how a sink is compared, and under which promise.
+pub(super) fn describe_rule(job: &ProgramJob, sink: &str, rule: &SinkRule) -> String {
+    let shape = match rule.shape {
+        Shape::Stream => format!("a stream of {}", plural(rule.rows.len() as u64, "row")),
+        Shape::Table => {
+            format!("a table of {}, by their last values", plural(rule.rows.len() as u64, "key"))
+        }
+    };
+    let mut text = format!("`{sink}` is {shape}, {}", sentences::guarantee(rule.guarantee));
+    if !rule.volatile.is_empty() {
+        text += &format!(
+            "; without {}, which the clock or chance decides",
+            named_parts(&rule.volatile)
+        );
+    }
+    if !job.ignored.is_empty() {
+        text += &format!("; you leave out {}", quoted(&job.ignored));
+    }
+    text
+}
+
+impl<'a> ProgramReport<'a> {
+    pub(super) fn new(testbed: &'a Testbed, run: &'a JudgedRun) -> ProgramReport<'a> {
+        ProgramReport { job: &testbed.job, reference: Some(&testbed.reference), run }
+    }
+
+    fn rules(&self) -> impl Iterator<Item = (&String, &SinkRule)> {
+        let stable = self.reference.filter(|reference| reference.unstable.is_empty());
+        stable.into_iter().flat_map(|reference| &reference.rules)
+    }
+
+    fn claims(&self) -> Vec<String> {
+        self.reference.map_or(Vec::new(), |reference| storm::claims(self.job, reference))
+    }
+
+    /// Returns what the last bolts of a topology receive, if no sink is compared.
+    fn last_rows(&self) -> impl Iterator<Item = (&str, Row)> {
+        let trace = self.run.outcome.trace.as_ref().filter(|_| self.rules().next().is_none());
+        trace.into_iter().flat_map(Trace::last_rows)
+    }
+
+    /// Returns the sentence of the verdict.
+    pub(super) fn sentence(&self) -> String {
+        let JudgedRun { outcome, finding, doubt, allowed, .. } = self.run;
+        let calm = if outcome.faults().next().is_none() { ", without any fault" } else { "" };
+        let sentence = match (finding, doubt) {
+            (Some(finding), _) => sentences::finding(finding) + calm,
+            (_, Some(doubt)) => sentences::doubt(doubt, self.job, outcome).0,
+            _ => {
+                let promise = |(sink, rule): (&String, &SinkRule)| {
+                    format!("{} in `{sink}`", sentences::guarantee(rule.guarantee))
+                };
+                let promises = self.claims().into_iter().take(1).chain(self.rules().map(promise));
+                let promises = join_with_and(&Vec::from_iter(promises));
+                let promises = if promises.is_empty() { "the promise" } else { &promises };
+                let (struck, planned) = (outcome.faults().count(), outcome.plan.faults.len());
+                let faults = plural(planned as u64, "fault");
+                let exceptions =
+                    String::from_iter(allowed.iter().map(|(sink, rule, count)| {
+                        format!("; allowed in `{sink}`: {count} {rule}")
+                    }));
+                format!("{promises}{exceptions}; {struck} of {faults} took effect")
+            }
+        };
+        format!("{}: {sentence}", self.job.name)
+    }
+
+    /// Says which values of a run that holds were not compared.
+    pub(super) fn excuses(&self) -> Vec<(String, String)> {
+        let excused = self.rules().filter(|(sink, _)| self.run.excused.contains(*sink));
+        let sentence = |(sink, rule): (&String, &SinkRule)| {
+            let parts = match rule.accumulating.is_empty() {
+                true => "a further row".to_string(),
+                false => named_parts(&rule.accumulating),
+            };
+            let promise = sentences::guarantee(rule.guarantee);
+            let text = format!(
+                "{parts} of `{sink}` not compared: it changes if a record does not count exactly \
+                 once, which {promise} permits"
+            );
+            (sink.clone(), text)
+        };
+        excused.map(sentence).collect()
+    }
+
+    pub(super) fn page(&self) -> Page {
+        let (job, JudgedRun { outcome, finding, doubt, .. }) = (self.job, self.run);
+        let verdict = self.run.verdict();
+        let mut page = Page::new(verdict, verdict.label(), self.sentence());
+        let noun = job.platform.rules().instance_noun;
+        let instances = plural(outcome.plan.instances as u64, noun);
+        let pace = if outcome.plan.arrival == Arrival::Burst { "; the input at once" } else { "" };
+        page.lead.line(
+            "program",
+            format!(
+                "{}, {instances}, on {}{pace}",
+                sentences::command(job),
+                sentences::engine(job)
+            ),
+        );
+        page.lead.each("input", outcome.plan.is_in_step.then(|| sentences::IN_STEP.to_string()));
+        page.lead.each("assumed", self.claims().into_iter().skip(1));
+        page.lead.each("records", self.run.account.as_ref().map(storm::account));
+        page.lead.each("sink", self.rules().map(|(sink, rule)| describe_rule(job, sink, rule)));
+        for (index, entry) in outcome.faults() {
+            let (fault, victim) = (&outcome.plan.faults[index], history::instance(entry));
+            page.lead.line("fault", format!("{fault}: {victim} at {}", instant(entry.at)));
+        }
+        let digest = if job.is_repeatable() {
+            format!(", digest {}", outcome.digest)
+        } else {
+            String::new()
+        };
+        page.lead.line(
+            "run",
+            format!("seed {}, until {}{digest}", outcome.plan.seed, instant(outcome.ended)),
+        );
+        let mut part =
+            PagePart::new(if finding.is_some() { Urgency::Failure } else { Urgency::Unjudged });
+        match (finding, doubt) {
+            (Some(finding), _) => describe_finding(finding, &mut part),
+            (_, Some(doubt)) => part.line("remedy", sentences::doubt(doubt, job, outcome).1),
+            _ => part.each("warning", self.excuses().into_iter().map(|(_, text)| text)),
+        }
+        part.each("warning", sentences::unsupported(outcome));
+        if outcome.ending == Ending::Endless {
+            part.line("warning", "the program still wrote when the run ended");
+        }
+        page.add(part);
+        let is_unexplained = match finding {
+            Some(finding) => matches!(finding.cause, Cause::Unknown | Cause::CrashLoop { .. }),
+            None => matches!(doubt, Some(Doubt::Incomplete | Doubt::NoOutput)),
+        };
+        if is_unexplained {
+            page.line(
+                Urgency::Unjudged,
+                "topic",
+                sentences::missing_topic(outcome).unwrap_or_default(),
+            );
+            page.add(printed_lines(outcome));
+        }
+        page
+    }
+
+    /// Returns the rows that count, sorted and without the parts that are not compared.
+    pub(super) fn rows_text(&self) -> String {
+        let mut lines = Vec::new();
+        for (sink, rule) in self.rules() {
+            for row in rule.shape.view(self.run.outcome.rows(sink)) {
+                let parts = rule
+                    .compared_parts(row)
+                    .into_iter()
+                    .map(|(name, text)| format!(" {name}={text}"));
+                lines.push(format!("{sink}{}\n", String::from_iter(parts)));
+            }
+        }
+        lines.extend(self.last_rows().map(|(bolt, row)| format!("{bolt} {}\n", row.value)));
+        lines.sort();
+        lines.concat()
+    }
+
+    /// Returns all committed rows, or the sorted ones that a reader sees in the end.
+    pub(super) fn rows(&self, is_final: bool) -> SinkRows {
+        let mut sinks = SinkRows::new();
+        for (sink, rows) in &self.run.outcome.sinks {
+            let rule = self.rules().find(|(name, _)| *name == sink && is_final);
+            let rows = rule.map_or(Shape::Stream, |(_, rule)| rule.shape).view(rows);
+            let objects = rows.iter().map(|row| json!({ "key": row.key, "value": row.value }));
+            sinks.insert(sink.clone(), objects.collect());
+        }
+        for (bolt, row) in self.last_rows() {
+            sinks.entry(bolt.into()).or_default().push(json!({ "value": row.value }));
+        }
+        for rows in sinks.values_mut().filter(|_| is_final) {
+            rows.sort_by_cached_key(Value::to_string);
+        }
+        sinks
+    }
+
+    pub(super) fn details(&self) -> Map<String, Value> {
+        let JudgedRun { outcome, finding, doubt, excused, allowed, account } = self.run;
+        keys_of(json!({
+            "repeatable": self.job.is_repeatable(),
+            "digest": outcome.digest,
+            "plan": outcome.plan,
+            "finding": finding,
+            "doubt": doubt,
+            "excused": excused,
+            "allowed": allowed,
+            "account": account,
+            "deliveries": outcome.deliveries,
+        }))
+    }
+
+    pub(super) fn html(&self, page: Page) -> String {
+        let outcome = &self.run.outcome;
+        let mut lead = page.lead.clone();
+        lead.title = "Run".into();
+        let mut finding = PagePart::titled("Finding");
+        self.run.finding.iter().for_each(|found| describe_finding(found, &mut finding));
+        let sections = vec![
+            Section::of_part("finding", &finding),
+            Section::of_part("run", &lead),
+            Section::new("events", "Main events", "")
+                .with_table(&history::explanation(self.run, false)),
+            Section::new("history", "History", "")
+                .with_table(&history::table(outcome, 0..outcome.history.len())),
+        ];
+        Document::new(self.job.name.clone(), page, String::new(), sections).html()
+    }
+}
+
+/// The first errors name a cause, and later ones its effects.
+fn printed_lines(run: &ProgramOutcome) -> PagePart {
+    let errors = run.history.iter().filter_map(|entry| match &entry.event {
+        ProgramEvent::Error(line) => Some(line.as_str()),
+        _ => None,
+    });
+    match &Vec::from_iter(errors.take(MAX_SHOWN_ERRORS))[..] {
+        [] => PagePart::quoting("Last output", &run.last_lines.join("\n")),
+        errors => PagePart::quoting("First errors", &errors.join("\n")),
+    }
+}
+
+fn describe_finding(finding: &ProgramFinding, part: &mut PagePart) {
+    let (cause, remedy) = sentences::cause(&finding.cause);
+    // Without a sink, the verdict has named the mistake.
+    if finding.sink.is_some() || !matches!(finding.cause, Cause::Storm(_)) {
+        part.line("cause", cause);
+    }
+    part.line("remedy", remedy);
+    if let Cause::Storm(mistake) = &finding.cause {
+        storm::describe_evidence(mistake, part);
+    }
+    for difference in finding.sink.iter().map(|sink| &sink.difference) {
+        let kinds = [
+            ("missing", &difference.missing),
+            ("repeated", &difference.repeated),
+            ("unexpected", &difference.unexpected),
+        ];
+        for (label, rows) in kinds {
+            part.each(label, rows.iter().take(MAX_SHOWN_ROWS).map(sentences::row));
+        }
+    }
+}

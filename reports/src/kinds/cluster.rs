@@ -1,0 +1,268 @@
+//! The kinds of job that run on the simulated cluster: scenarios, SQL, Flink jars and Flux files.
+//!
+//! Each of them is loaded as a scenario. A `job` draws the `case` of a seed, which gives a `run`.
+//! `explain`, `fault_plan` and [`export`] present these. A campaign reduces a run to its `row`, and
+//! adds up the `coverage` with its `fault_matrix`. `rescale` is an option of `run`.
+
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use clap::{Arg, Args};
+use stormglass_format::fault_overrides;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{InputSource, Override, Scenario};
+use stormglass_harness::campaign::manifest::SavedJob;
+use stormglass_harness::case_file::CaseFile;
+use stormglass_harness::command::options::{Options, definitions};
+use stormglass_harness::help::heading;
+use stormglass_harness::job::{Case, Job, JobKind, Result};
+use stormglass_scenarios::catalog;
+use stormglass_studies::failure::case::Case as RecordedCase;
+use stormglass_topologies::Registry;
+
+use self::case::SavedCase;
+use self::explain::ExplainArgs;
+use self::export::OutputArgs;
+use self::job::ClusterJob;
+use self::run::Context;
+use super::classify::{Classifier, Kind};
+use crate::cli::script::{ScriptArgs, configured};
+use crate::command::flink::check::verify_facts;
+use crate::command::result::CommandResult;
+use crate::files::{self, Files};
+
+mod case;
+mod coverage;
+pub(super) mod explain;
+pub mod export;
+mod fault_matrix;
+mod fault_plan;
+mod job;
+mod rescale;
+mod row;
+mod run;
+
+/// The scenario whose seeds enumerate fault plans. A few of them say little.
+const ENUMERATED_SCENARIO: &str = "aimed";
+/// Default number of seeds per scenario when the whole catalog runs.
+const CATALOG_SEEDS: u64 = 10;
+/// The options that need a single run.
+const SINGLE_OUTPUTS: [&str; 8] =
+    ["json", "junit", "exports", "html", "rows", "case", "plan", "snapshot"];
+
+#[derive(Args)]
+struct JobOptions {
+    /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
+    ///
+    /// Entries of lists have numbers, e.g. fault.1.at=20s.
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
+    settings: Vec<Override>,
+    #[command(flatten)]
+    script: ScriptArgs,
+}
+
+#[derive(Args)]
+struct BugOption {
+    /// Plant a bug (see `list --bugs`); may be repeated
+    #[arg(long = "bug", value_name = "NAME")]
+    #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
+    bugs: Vec<String>,
+}
+
+#[derive(Args)]
+pub(super) struct RunOptions {
+    /// More files of SQL, which run after the first in one session
+    #[arg(value_name = "SQL", hide_short_help = true)]
+    more: Vec<String>,
+    /// Take the seed and the faults from a file that `fault-plan --json` wrote
+    #[arg(long = "fault-plan", value_name = "FILE", conflicts_with_all = ["seed", "faults"])]
+    #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
+    plan: Option<PathBuf>,
+    /// Change the parallelism halfway through the input, with a savepoint or else by a rebalance;
+    /// may be repeated
+    #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with = "plan")]
+    #[arg(value_parser = rescale::tasks_of, help_heading = heading::FAULTS, hide_short_help = true)]
+    rescale: Vec<(String, u16)>,
+    /// Write the logs of child processes to standard error
+    #[arg(long, help_heading = heading::OUTPUT, hide_short_help = true)]
+    logs: bool,
+}
+
+pub(super) struct ClusterKind {
+    kind: Kind,
+    registry: Registry,
+    classifier: Rc<Classifier>,
+}
+
+impl ClusterKind {
+    pub(super) fn new(kind: Kind, registry: &Registry, classifier: &Rc<Classifier>) -> Self {
+        ClusterKind { kind, registry: registry.clone(), classifier: classifier.clone() }
+    }
+
+    fn context(&self, options: &Options) -> Context {
+        let registry = configured(&self.registry, options);
+        Context { kind: self.kind, registry, options: options.clone() }
+    }
+
+    /// Opens the shipped scenarios that a campaign runs by default.
+    fn open_catalog(&self, options: &Options) -> Result<Vec<Box<dyn Job>>> {
+        let context = Arc::new(self.context(options));
+        let (script, mut settings) = (ScriptArgs::of(options), options.values("settings"));
+        if !script.project.settings().is_empty() {
+            return Err("the options of a project need its path\nhelp: name the project".into());
+        }
+        script.add_settings(None, &mut settings, &context.registry)?;
+        settings.extend(fault_settings(options)?);
+        let mut jobs: Vec<Box<dyn Job>> = Vec::new();
+        for entry in catalog::list() {
+            let needs_other_job =
+                matches!(entry.scenario()?.input.source, InputSource::Topic { .. });
+            if !needs_other_job && entry.name != ENUMERATED_SCENARIO {
+                let scenario = catalog::load(entry.name, &settings)?;
+                scenario.topology(&context.registry)?;
+                let job = ClusterJob::new(&context, scenario, Files::Shipped)?;
+                jobs.push(Box::new(ClusterJob { default_seeds: CATALOG_SEEDS, ..job }));
+            }
+        }
+        Ok(jobs)
+    }
+}
+
+/// Returns the settings with which `--fault` replaces all faults of a job, written and random.
+fn fault_settings(options: &Options) -> Result<Vec<Override>> {
+    Ok(options.faults()?.into_iter().flat_map(fault_overrides).collect())
+}
+
+/// Returns the settings with which the seeds of a campaign differ, if the job is no scenario.
+fn variations(kind: Kind, is_on_flink: bool) -> Vec<Override> {
+    let (faults, hosted) = (files::script::RANDOM_FAULTS.into(), files::jar::VARIATIONS.into());
+    match kind {
+        Kind::Sql if is_on_flink => vec![faults, hosted],
+        Kind::Sql | Kind::Flux => vec![faults],
+        Kind::FlinkJar => vec![hosted],
+        _ => Vec::new(),
+    }
+}
+
+impl JobKind for ClusterKind {
+    fn name(&self) -> &'static str {
+        self.kind.name()
+    }
+
+    fn noun(&self) -> &'static str {
+        self.kind.noun()
+    }
+
+    fn options(&self, command: &str) -> Vec<Arg> {
+        let (job, bugs) = (definitions::<JobOptions>, definitions::<BugOption>);
+        match command {
+            "run" => {
+                [definitions::<RunOptions>(), job(), bugs(), definitions::<OutputArgs>()].concat()
+            }
+            "campaign" => [job(), bugs()].concat(),
+            "explain" => [definitions::<ExplainArgs>(), job(), bugs()].concat(),
+            "fault-plan" => job(),
+            "replay" => definitions::<OutputArgs>(),
+            _ => Vec::new(),
+        }
+    }
+
+    fn recognizes(&self, name: &str, options: &Options) -> bool {
+        self.classifier.classify(name, options).0 == self.kind
+            && (!name.is_empty()
+                || !["run", "explain", "fault-plan", "plot"].contains(&&*options.command))
+    }
+
+    fn open(&self, name: &str, options: &Options) -> Result<Vec<Box<dyn Job>>> {
+        if name.is_empty() {
+            return self.open_catalog(options);
+        }
+        let (_, path) = self.classifier.classify(name, options);
+        let mut context = self.context(options);
+        let mut given = options.values("settings");
+        ScriptArgs::of(options).resolve(
+            std::slice::from_ref(&path),
+            &mut given,
+            &mut context.registry,
+            options,
+        )?;
+        let (registry, command) = (&context.registry, options.command.as_str());
+        let mut settings = match command {
+            "campaign" => variations(self.kind, options.is_given("flink")),
+            _ => Vec::new(),
+        };
+        settings.extend(given.iter().cloned().chain(fault_settings(options)?));
+        let (mut scenario, mut files) = path.load(&settings, registry)?;
+        let runs_each_job = ["run", "campaign"].contains(&command);
+        if runs_each_job {
+            files::note_missing_secrets(&scenario, registry);
+            verify_facts(&scenario, &files, registry)?;
+        }
+        if command == "campaign" {
+            scenario.topology(registry)?;
+        }
+        let tasks = options.values("rescale");
+        if !tasks.is_empty() {
+            let seed = options.value("seed").unwrap_or_default();
+            settings.extend(rescale::settings(scenario, &files, &tasks, seed, registry)?);
+            (scenario, files) = path.load(&settings, registry)?;
+        }
+        let scenarios = if runs_each_job { scenario.split_jobs()? } else { vec![scenario] };
+        let has_several = scenarios.len() > 1;
+        if has_several && command == "run" && SINGLE_OUTPUTS.iter().any(|id| options.is_given(id)) {
+            let numbers = scenarios.iter().map(|job| job.topology.job.unwrap_or(0).to_string());
+            let numbers = Vec::from_iter(numbers).join(", ");
+            let problem =
+                Diagnostic::new(name, "its jobs have different settings, and so a run each");
+            return Err(problem
+                .help(format!("choose one with --set topology.job=N, from {numbers}"))
+                .into());
+        }
+        let (context, mut jobs) = (Arc::new(context), Vec::<Box<dyn Job>>::new());
+        for scenario in scenarios {
+            let mut settings = given.clone();
+            if has_several {
+                settings.push(Scenario::job_setting(scenario.topology.job.unwrap_or(0).into()));
+            }
+            let mut job = ClusterJob::new(&context, scenario, files.clone())?;
+            if command != "campaign" {
+                job.repeat_as_given(&path, &settings);
+            }
+            jobs.push(Box::new(job));
+        }
+        Ok(jobs)
+    }
+
+    fn restore(
+        &self,
+        saved: &SavedJob,
+        bugs: &[String],
+        options: &Options,
+    ) -> Result<Box<dyn Job>> {
+        let scenario = Scenario::parse_with(&saved.text, &saved.source, &saved.settings)?;
+        let files = Files::of_scenario(&saved.source, &saved.text);
+        let job = ClusterJob::new(&Arc::new(self.context(options)), scenario, files)?;
+        Ok(Box::new(ClusterJob { bugs: crate::command::bugs(bugs)?, ..job }))
+    }
+
+    fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>> {
+        let case = RecordedCase::from_json(&file.text, &file.source)?;
+        let (context, source) = (Arc::new(self.context(options)), file.source.clone());
+        Ok(Box::new(SavedCase { context, case, source }))
+    }
+}
+
+/// Shows the `EXPLAIN` of a script that `run` could not open. `None` unless it has nothing else.
+pub(crate) fn explain_script(options: &Options) -> Option<Result<CommandResult>> {
+    const HARMLESS: [&str; 4] = ["scenario", "flink_version", "verbose", "quiet"];
+    let name: String = options.value("scenario")?;
+    let text = files::script::explanations_only(&name, ScriptArgs::of(options).version())?;
+    if options.given.iter().any(|given| !HARMLESS.contains(&given.id())) {
+        let problem = Diagnostic::new(&name, "the script has nothing to run");
+        return Some(Err(problem
+            .help("to see its EXPLAIN, give no option but --flink-version")
+            .into()));
+    }
+    Some(Ok(CommandResult::plain(text)))
+}

@@ -1,0 +1,139 @@
+//! The case file of a run on the simulated cluster.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use stormglass_generators::DrawScenario;
+use stormglass_harness::case_file::CaseFile;
+use stormglass_harness::job::{self, OnProgress, PinnedResult, Replay, Result, Run};
+use stormglass_multilang::Programs;
+use stormglass_runner::case_header::CaseHeader;
+use stormglass_runner::shrink::ShrinkBudget;
+use stormglass_runner::verdict::Verdict;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::run::Setup;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::regression::{self, RegressionResult};
+
+use super::explain;
+use super::run::{ClusterRun, Context};
+use crate::command::case_setup;
+use crate::command::result::CommandResult;
+use crate::files::hosts::Hosts;
+use crate::files::{self, Files};
+use crate::shell;
+use crate::text::describe_pinned;
+use crate::text::words::{Names, plural};
+
+pub(super) struct SavedCase {
+    pub(super) context: Arc<Context>,
+    pub(super) case: Case,
+    /// The path of the file.
+    pub(super) source: String,
+}
+
+impl SavedCase {
+    fn setup(&self) -> Result<Setup> {
+        let mut registry = self.context.registry.clone();
+        // Without permission to start programs, their recorded answers take their place.
+        if let (Some(answers), Programs::Refused) = (&self.case.answers, registry.programs()) {
+            registry = registry.with_programs(Programs::recorded(answers));
+        }
+        Ok(case_setup(&self.case, &registry)?)
+    }
+
+    fn run_setup(&self, setup: Setup) -> Result<ClusterRun> {
+        let mut run = ClusterRun::with_outputs(&self.context, &Files::of_case(&self.case), setup)?;
+        run.case = Some(self.case.clone());
+        Ok(run)
+    }
+}
+
+impl job::Case for SavedCase {
+    fn run(&self) -> Result<Box<dyn Run>> {
+        Ok(Box::new(self.run_setup(self.setup()?)?))
+    }
+
+    fn replay(&self, recorded: &CaseHeader) -> Result<Replay> {
+        let (case, mut setup) = (&self.case, self.setup()?);
+        let mut run = self.run_setup(setup.clone())?;
+        let (header, mut remark) = (run.header(), String::new());
+        let has_changed = header.digest != recorded.digest && recorded.invariant.is_some();
+        if has_changed && !breaks_again(case, &run.outcome) {
+            // After a change of the code, the recorded times of the faults can miss their moments.
+            setup.plan = setup.plan.unresolved();
+            let retried = setup.clone().run();
+            remark = describe_retry(case, &retried);
+            // An export on standard output cannot be replaced.
+            if breaks_again(case, &retried) && !run.has_printed() {
+                drop(run);
+                run = self.run_setup(setup)?;
+            }
+        }
+        Ok(Replay { run: Box::new(run), header, remark })
+    }
+
+    fn shrink(
+        &self,
+        _: &CaseFile,
+        budget: ShrinkBudget,
+        on_progress: OnProgress<'_>,
+    ) -> Result<Box<dyn Run>> {
+        let (case, context) = (&self.case, &self.context);
+        if let Ok(scenario) = case.scenario() {
+            files::note_missing_secrets(&scenario, &context.registry);
+        }
+        let shrunk = ClusterRun::shrunk(context, case, budget, on_progress);
+        Ok(Box::new(shrunk.map_err(|problem| files::with_source(problem, &self.source))?))
+    }
+
+    fn explain(&self, is_json: bool) -> Result<CommandResult> {
+        let mut args: explain::ExplainArgs = self.context.options.parsed()?;
+        (args.scenario, args.json, args.is_case) = (self.source.clone(), is_json, true);
+        args.command = shell::replay(self.source.as_ref());
+        let setup = case_setup(&self.case, &self.context.registry)?;
+        Ok(explain::explain(setup, self.case.shrunk, &args)?)
+    }
+
+    fn check_pinned(&self, _: &CaseHeader) -> Result<PinnedResult> {
+        let (case, registry) = (&self.case, &self.context.registry);
+        let (inputs, read) = (Files::of_case(case), RefCell::new(BTreeSet::new()));
+        let result = regression::check(case, registry, &|name: &str| {
+            let path = files::folder_of(&case.source).join(name);
+            read.borrow_mut().extend(path.exists().then(|| path.display().to_string()));
+            inputs.load(name)
+        });
+        let result = result.map_err(|problem| files::with_source(problem, &self.source))?;
+        let (story, bugs) = (regression::describe_bugs(case), case.bugs.clone());
+        let mut pinned = PinnedResult { story, bugs, files: read.take(), ..Default::default() };
+        pinned.verdict = match result {
+            RegressionResult::Passed => return Ok(pinned),
+            RegressionResult::Regressed { .. } => Verdict::Broken,
+            _ => Verdict::CouldNotJudge,
+        };
+        let scenario = case.scenario()?.drawn(case.plan.seed);
+        let topology = scenario.topology(registry)?;
+        pinned.reason = describe_pinned(&result, &Names::new(&scenario, &topology));
+        Ok(pinned)
+    }
+}
+
+/// Whether the recorded invariant is among those that a run breaks.
+fn breaks_again(case: &Case, outcome: &RunOutcome) -> bool {
+    let recorded = case.header.invariant.as_deref();
+    outcome.violations().iter().any(|violation| Some(violation.invariant().name()) == recorded)
+}
+
+/// Describes the run of a case whose faults were fired by their triggers.
+fn describe_retry(case: &Case, outcome: &RunOutcome) -> String {
+    let result = match Case::header_of(outcome).invariant {
+        Some(_) if breaks_again(case, outcome) => "still broken".to_string(),
+        Some(invariant) => format!("another invariant breaks ({invariant})"),
+        None => match outcome.own_faults().filter(|fault| fault.at.is_none()).count() {
+            0 => format!("no invariant breaks: {}", outcome.verdict.name()),
+            n => format!("no invariant breaks; not reached: {}", plural(n as u64, "fault")),
+        },
+    };
+    format!("replayed by triggers instead of fixed times: {result}\n")
+}

@@ -1,0 +1,197 @@
+//! A scenario as a job, and the case of one of its seeds.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use stormglass_api::planted::PlantedBug;
+use stormglass_flink_jobs::load_script;
+use stormglass_format::host::Hosting;
+use stormglass_format::plan::Plan;
+use stormglass_format::scenario::{Override, Scenario};
+use stormglass_generators::DrawScenario;
+use stormglass_harness::campaign::manifest::SavedJob;
+use stormglass_harness::campaign::row::RunRow;
+use stormglass_harness::campaign::tally::Coverage;
+use stormglass_harness::job::{CampaignSize, Case, Job, Result, Run};
+use stormglass_scenarios::run::Setup;
+use stormglass_studies::failure::case::Case as RecordedCase;
+
+use super::run::{ClusterRun, Context};
+use super::{coverage, explain, fault_plan, row};
+use crate::command::result::CommandResult;
+use crate::files::hosts::Hosts;
+use crate::files::settings::{input_setting, topic_setting};
+use crate::files::{self, Files, JobPath, PathFormat};
+use crate::summary::script_notes::distinct;
+use crate::text::script;
+use crate::{command, shell};
+
+#[derive(Clone)]
+pub(super) struct ClusterJob {
+    pub(super) context: Arc<Context>,
+    pub(super) scenario: Arc<Scenario>,
+    pub(super) files: Files,
+    pub(super) bugs: Vec<PlantedBug>,
+    pub(super) default_seeds: u64,
+    /// The path and the options by which `run` opens it again.
+    pub(super) arguments: (String, Vec<String>),
+}
+
+impl ClusterJob {
+    pub(super) fn new(context: &Arc<Context>, scenario: Scenario, files: Files) -> Result<Self> {
+        let (_, settings) = scenario.origin.text_and_settings().unwrap_or_default();
+        let name = command::scenario_argument(&scenario, &files).to_string();
+        Ok(ClusterJob {
+            arguments: (name, shell::options("set", settings)),
+            bugs: command::bugs(&context.options.values("bugs"))?,
+            context: context.clone(),
+            scenario: Arc::new(scenario),
+            files,
+            default_seeds: CampaignSize::default().seeds,
+        })
+    }
+
+    /// Makes printed commands use the user's own words, not all settings that they stand for.
+    pub(super) fn repeat_as_given(&mut self, path: &JobPath, settings: &[Override]) {
+        let options = &self.context.options;
+        let words_of = |id| {
+            let given = options.given.iter().filter(move |given| given.id() == id);
+            given.flat_map(|given| given.words())
+        };
+        let inputs: Vec<(String, PathBuf)> = options.values("inputs");
+        let is_input = |setting: &Override| {
+            inputs.iter().any(|(table, file)| {
+                let keys = [input_setting(table, file, ""), topic_setting(table, "")];
+                keys.iter().any(|input| input.key() == setting.key())
+            })
+        };
+        let shown = settings
+            .iter()
+            .filter(|setting| !is_input(setting) && setting.origin.as_deref() != Some("--flink"));
+        let mut words = Vec::from_iter(words_of("plan").chain(words_of("inputs")));
+        words.extend(shell::options("set", shown));
+        words.extend(words_of("rescale").chain(words_of("faults")));
+        // To name such a file is to allow its programs.
+        let is_consent = files::script::is_script(&path.name)
+            || path.format == PathFormat::Flux { is_named: true }
+            || self.scenario.topology.jar.is_some() && !path.name.ends_with(".toml");
+        if self.scenario.hosting() == Hosting::Subprocesses && !is_consent {
+            words.push("--allow-programs".into());
+        }
+        self.arguments = (path.name.clone(), words);
+    }
+
+    /// Also returns whether a case may open the input files.
+    fn setup(&self, seed: u64) -> Result<(Setup, bool)> {
+        let (scenario, registry) = (&self.scenario, &self.context.registry);
+        let can_replay = AtomicBool::new(true);
+        let load = |name: &str| {
+            let is_open = scenario.topology.jar.is_some() || self.files.is_open_to_cases(name);
+            can_replay.fetch_and(is_open, Ordering::Relaxed);
+            self.files.load(name)
+        };
+        let mut setup = match self.context.options.value::<PathBuf>("plan") {
+            Some(path) => {
+                let source = path.display().to_string();
+                let plan = Plan::from_json(&files::read(&path)?, &source)?;
+                plan.check(&scenario.try_drawn(plan.seed)?, &source)?;
+                Setup::with_plan(scenario, registry, &load, plan)?
+            }
+            None => Setup::new(scenario, registry, &load, seed)?,
+        };
+        setup.bugs.clone_from(&self.bugs);
+        Ok((setup, can_replay.into_inner()))
+    }
+}
+
+impl Job for ClusterJob {
+    fn name(&self) -> &str {
+        &self.scenario.name
+    }
+
+    fn saved(&self) -> Result<SavedJob> {
+        Ok(files::saved_scenario(&self.scenario, self.context.kind.name())?)
+    }
+
+    fn case(&self, seed: u64) -> Result<Box<dyn Case>> {
+        let (setup, can_replay) = self.setup(seed)?;
+        Ok(Box::new(SeedCase { job: self.clone(), setup, can_replay }))
+    }
+
+    fn run_arguments(&self, seed: u64) -> Vec<String> {
+        let (name, options) = self.arguments.clone();
+        let seed = shell::options("seed", (!self.context.options.is_given("plan")).then_some(seed));
+        let bugs = shell::options("bug", self.bugs.iter().map(|bug| bug.name()));
+        [vec!["run".into(), name], seed, options, bugs].concat()
+    }
+
+    fn heading(&self) -> String {
+        let script = self.scenario.origin.script();
+        let outputs = script.map_or(Vec::new(), |parsed| parsed.script().outputs());
+        let sinks = outputs
+            .iter()
+            .map(|output| output.target.map_or(output.sink, |table| &table.declared_name));
+        format!("The jobs that write {}", distinct(sinks).join(", "))
+    }
+
+    fn campaign_size(&self) -> CampaignSize {
+        CampaignSize { seeds: self.default_seeds, ..CampaignSize::default() }
+    }
+
+    fn coverage(&self) -> Box<dyn Coverage> {
+        let mut coverage = coverage::JobCoverage::new(&self.scenario);
+        // `merge` may lack the permission to start Flink.
+        let loaded = load_script(&self.scenario, self.context.registry.flink_host());
+        let engine = loaded.map_or("Flink".into(), |loaded| script::engine(loaded.as_ref()));
+        coverage.engine = self.scenario.origin.script().map(|_| engine);
+        Box::new(coverage)
+    }
+
+    fn row(&self, seed: u64) -> Result<RunRow> {
+        let (mut setup, _) = self.setup(seed)?;
+        setup.record.hard_inputs = self.scenario.generate.is_some();
+        let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
+        Ok(row::run_row(&setup.run(), &scenario, &topology))
+    }
+
+    fn rerun(&self, seed: u64) -> Result<Box<dyn Run>> {
+        let (setup, _) = self.setup(seed)?;
+        let mut run = ClusterRun::new(&self.context, &self.files, &setup, setup.clone().run());
+        run.case = Some(RecordedCase::new(&self.scenario, &run.outcome)?);
+        Ok(Box::new(run))
+    }
+}
+
+struct SeedCase {
+    job: ClusterJob,
+    setup: Setup,
+    /// Whether a case file may open the input files.
+    can_replay: bool,
+}
+
+impl Case for SeedCase {
+    fn run(&self) -> Result<Box<dyn Run>> {
+        let (context, mut setup) = (&self.job.context, self.setup.clone());
+        let omits_digest = !["json", "case"].iter().any(|id| context.options.is_given(id));
+        setup.record.omits_file_digest = omits_digest;
+        let mut run = ClusterRun::with_outputs(context, &self.job.files, setup)?;
+        if omits_digest && !run.outcome.violations().is_empty() {
+            run.outcome.input.digest = self.setup.file_digest();
+        }
+        run.can_replay = self.can_replay;
+        Ok(Box::new(run))
+    }
+
+    fn describe_plan(&self, is_json: bool) -> Result<String> {
+        Ok(fault_plan::describe(&self.job.scenario, &self.setup, is_json))
+    }
+
+    fn explain(&self, is_json: bool) -> Result<CommandResult> {
+        let job = &self.job;
+        let mut args: explain::ExplainArgs = job.context.options.parsed()?;
+        (args.scenario, args.json) = (job.arguments.0.clone(), is_json);
+        args.command = shell::command(&job.run_arguments(self.setup.plan.seed));
+        Ok(explain::explain(self.setup.clone(), None, &args)?)
+    }
+}

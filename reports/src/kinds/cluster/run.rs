@@ -1,0 +1,298 @@
+//! A finished run on the simulated cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Map, Value, json};
+use stormglass_api::topology::Topology;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Scenario;
+use stormglass_generators::jobs::GENERATED_SCRIPT;
+use stormglass_harness::command::options::{Options, OutputOptions};
+use stormglass_harness::job::{OnProgress, Result, Run, ShrinkSummary, keys_of};
+use stormglass_runner::case_header::CaseHeader;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::rows::RowRecording;
+use stormglass_scenarios::run::Setup;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::explain::lives;
+use stormglass_studies::failure::shrink::{self, ShrinkBudget, ShrunkCase};
+use stormglass_topologies::Registry;
+
+use super::export::{OutputArgs, Outputs};
+use crate::command::panics;
+use crate::command::result::CommandResult;
+use crate::files::{self, Files, version};
+use crate::html;
+use crate::kinds::classify::Kind;
+use crate::page::{Terminal, printable};
+use crate::report::json::ResultJson;
+use crate::report::{Page, PagePart};
+use crate::stderr::note;
+use crate::summary::{Report, failure, snapshot};
+use crate::text::difference::{TableDiff, Wording, surplus_lines};
+use crate::text::json::OutcomeJson;
+
+/// Maximum number of rows that the difference of two snapshots shows for a sink.
+const MAX_SHOWN_ROWS: usize = 20;
+
+/// What the jobs, cases and runs of one command share.
+pub(super) struct Context {
+    pub(super) kind: Kind,
+    pub(super) registry: Registry,
+    pub(super) options: Options,
+}
+
+pub(super) struct ClusterRun {
+    context: Arc<Context>,
+    files: Files,
+    /// It has the settings that the seed drew.
+    scenario: Arc<Scenario>,
+    topology: Arc<Topology>,
+    pub(super) outcome: RunOutcome,
+    /// The case that it has run, or that shrinking has found. Else one is made on demand.
+    pub(super) case: Option<Case>,
+    /// Whether a case file may open the input files.
+    pub(super) can_replay: bool,
+    /// Whether this command has shrunk it.
+    is_shrunk: bool,
+    /// The files that `run` or `replay` has begun to write.
+    outputs: Option<(OutputArgs, Outputs)>,
+}
+
+impl ClusterRun {
+    pub(super) fn new(
+        context: &Arc<Context>,
+        files: &Files,
+        setup: &Setup,
+        outcome: RunOutcome,
+    ) -> Self {
+        let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
+        Self::of_parts(context, files.clone(), scenario, topology, outcome)
+    }
+
+    fn of_parts(
+        context: &Arc<Context>,
+        files: Files,
+        scenario: Arc<Scenario>,
+        topology: Arc<Topology>,
+        outcome: RunOutcome,
+    ) -> Self {
+        let (context, case, outputs) = (context.clone(), None, None);
+        ClusterRun {
+            context,
+            files,
+            scenario,
+            topology,
+            outcome,
+            case,
+            can_replay: true,
+            is_shrunk: false,
+            outputs,
+        }
+    }
+
+    /// Runs a setup for `run` or `replay`, and records what their options ask for.
+    pub(super) fn with_outputs(
+        context: &Arc<Context>,
+        files: &Files,
+        mut setup: Setup,
+    ) -> Result<Self> {
+        let common: OutputOptions = context.options.parsed()?;
+        setup.record.control_events = common.timeline;
+        setup.record.history = !common.json;
+        if common.snapshot.is_some() {
+            setup.record.rows = RowRecording::All;
+        }
+        let OutputOptions { html, rows, final_table, .. } = common;
+        let args = OutputArgs { html, rows, final_table, ..context.options.parsed()? };
+        let (outcome, outputs) = args.run(setup.clone())?;
+        panics::print_location(&outcome);
+        if context.options.is_given("logs") {
+            for (at, task, text) in outcome.children.logs() {
+                let task = setup.topology.task_name(task);
+                note!("{:9.3} s  {task}  {}", at.as_secs_f64(), printable(text.trim_end()));
+            }
+        }
+        Ok(ClusterRun {
+            outputs: Some((args, outputs)),
+            ..Self::new(context, files, &setup, outcome)
+        })
+    }
+
+    pub(super) fn shrunk(
+        context: &Arc<Context>,
+        case: &Case,
+        budget: ShrinkBudget,
+        on_progress: OnProgress<'_>,
+    ) -> std::result::Result<Self, Diagnostic> {
+        let (files, registry) = (Files::of_case(case), &context.registry);
+        let ShrunkCase { case, scenario, topology, outcome, .. } =
+            shrink::shrink(case, registry, &|name| files.load(name), budget, on_progress)?;
+        files::jar::complete_commands(&scenario, registry);
+        let run = Self::of_parts(context, files, scenario, topology, outcome);
+        Ok(ClusterRun { case: Some(case), is_shrunk: true, ..run })
+    }
+
+    /// Whether an export has gone to standard output.
+    pub(super) fn has_printed(&self) -> bool {
+        self.outputs.as_ref().is_some_and(|(args, _)| args.stdout_output_count() > 0)
+    }
+
+    fn case(&self) -> Result<Case> {
+        Ok(self.case.clone().map_or_else(|| Case::new(&self.scenario, &self.outcome), Ok)?)
+    }
+
+    fn report<'a>(&'a self, command: &'a str, terminal: Terminal) -> Report<'a> {
+        Report {
+            terminal,
+            shrunk: self.case.as_ref().and_then(|case| case.shrunk),
+            show_timeline: self.context.options.is_given("timeline"),
+            has_usable_case: self.can_replay,
+            ..Report::new(&self.scenario, &self.topology, &self.outcome, command)
+        }
+    }
+}
+
+/// Returns the report of `shrink`.
+fn shrunk_page(report: Report<'_>, case: &Case) -> Page {
+    let (scenario, terminal) = (report.scenario, report.terminal);
+    let shrinkage = case.shrunk.as_ref().expect("the run is the result of shrinking");
+    // Shrinking changes only a script that was generated.
+    let keys = case.scenario.lines().filter(|line| !line.starts_with("scripts."));
+    let script = scenario.origin.script().filter(|script| script.file == GENERATED_SCRIPT);
+    let lines = keys.chain(script.into_iter().flat_map(|script| script.text().lines()));
+    let mut page =
+        Page::new(report.outcome.verdict, "shrunk", failure::describe_shrinkage(shrinkage));
+    if terminal.is_verbose() {
+        page.add(PagePart::quoting(
+            "Smallest scenario that fails",
+            &Vec::from_iter(lines).join("\n"),
+        ));
+    }
+    page.extend([failure::section(&report), report.faults_section(), report.operations_section()]);
+    report.add_footer(&mut page);
+    page
+}
+
+impl Run for ClusterRun {
+    fn header(&self) -> CaseHeader {
+        CaseHeader { program: version::program(), ..Case::header_of(&self.outcome) }
+    }
+
+    fn seed(&self) -> Option<u64> {
+        Some(self.outcome.seed)
+    }
+
+    fn case_file(&self) -> Result<String> {
+        Ok(files::case_text(self.case()?, self.context.kind.name()))
+    }
+
+    fn contents(&self, terminal: Terminal) -> Page {
+        self.report("", terminal).contents()
+    }
+
+    fn story(&self) -> String {
+        snapshot::story(&self.report("", Terminal::NONE))
+    }
+
+    fn shrink(&self, budget: ShrinkBudget, on_progress: OnProgress<'_>) -> Result<Box<dyn Run>> {
+        let shrunk = ClusterRun::shrunk(&self.context, &self.case()?, budget, on_progress)?;
+        Ok(Box::new(ClusterRun { files: self.files.clone(), ..shrunk }))
+    }
+
+    fn shrink_summary(&self) -> Option<ShrinkSummary> {
+        let effective = self.outcome.faults.iter().filter(|fault| fault.took_effect);
+        self.case.as_ref()?.shrunk.map(|shrunk| ShrinkSummary {
+            json: json!(shrunk),
+            runs: shrunk.runs,
+            ended_early: shrunk.ended_early,
+            faults: shrunk.after.faults,
+            input: shrunk.after.records,
+            fault_kinds: effective.map(|fault| fault.planned.action.name().into()).collect(),
+        })
+    }
+
+    fn violates(&self, invariant: &str) -> bool {
+        self.outcome.violations().iter().any(|found| found.invariant().name() == invariant)
+    }
+
+    fn is_replayable(&self) -> bool {
+        self.can_replay
+    }
+
+    fn page(&self, command: &str, terminal: Terminal) -> Page {
+        match &self.case {
+            Some(case) if self.is_shrunk => shrunk_page(self.report(command, terminal), case),
+            _ => self.report(command, terminal).page(),
+        }
+    }
+
+    fn failure_text(&self, command: &str, terminal: Terminal) -> String {
+        failure::section(&self.report(command, terminal)).text(terminal)
+    }
+
+    /// The timeline is a section of the report.
+    fn timeline(&self) -> String {
+        String::new()
+    }
+
+    fn html(&self, command: &str) -> Result<String> {
+        let setup = self.case()?.setup(&self.context.registry, &|name| self.files.load(name))?;
+        let mut outcome = html::recording(setup.clone()).run();
+        lives::complete_trace(&setup, &mut outcome);
+        Ok(html::page(&Report::of_run(&setup, &outcome, command)))
+    }
+
+    fn describe<'a>(&'a self, result: &mut ResultJson<'a>) {
+        self.report("", Terminal::NONE).describe(result);
+    }
+
+    fn details(&self) -> Map<String, Value> {
+        let report = self.report("", Terminal::NONE);
+        let json = OutcomeJson::new(&self.outcome, &report.names()).with_script(&self.scenario);
+        keys_of(json!(json))
+    }
+
+    fn rows_snapshot(&self) -> String {
+        snapshot::rows(&self.outcome)
+    }
+
+    /// Compares the rows by column.
+    fn describe_changed_rows(&self, old: &[&str], new: &[&str], part: &mut PagePart) -> bool {
+        let (report, mut sinks) = (self.report("", Terminal::NONE), BTreeMap::new());
+        for (line, copies) in surplus_lines(old, new) {
+            let Some(at) = line.find(" {") else {
+                part.line(if copies < 0 { "old" } else { "new" }, line);
+                continue;
+            };
+            let (sink, row) = line.split_at(at);
+            let diff = sinks.entry(sink).or_insert_with(|| {
+                TableDiff::of_texts(report.names().script, sink, Wording::Versions)
+            });
+            diff.add_text(row, copies);
+        }
+        for (sink, diff) in sinks {
+            part.line("sink", sink);
+            part.lines(diff.lines(MAX_SHOWN_ROWS));
+        }
+        true
+    }
+
+    fn write_files(
+        mut self: Box<Self>,
+        _: &OutputOptions,
+        command: &str,
+        result: &mut CommandResult,
+    ) -> Result<()> {
+        if let Some((args, outputs)) = self.outputs.take() {
+            args.finish(&self.report(command, Terminal::of_stdout()), outputs, result);
+        }
+        if self.context.options.ends_process {
+            // The exit frees many small values faster. They own nothing but memory.
+            let RunOutcome { rows, trace, .. } = self.outcome;
+            std::mem::forget((rows, trace.map(|trace| Arc::clone(&trace.entries))));
+        }
+        Ok(())
+    }
+}

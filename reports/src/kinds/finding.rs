@@ -1,0 +1,132 @@
+//! The cases of `check` and `upgrade`. They have no seed, and run without a cluster.
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_harness::campaign::manifest::SavedJob;
+use stormglass_harness::case_file::{CaseFile, Reproduction};
+use stormglass_harness::command::options::Options;
+use stormglass_harness::job::{Case, Job, JobKind, OnProgress, Result, Run, explanation, keys_of};
+use stormglass_runner::case_header::CaseHeader;
+use stormglass_runner::shrink::ShrinkBudget;
+use stormglass_topologies::Registry;
+
+use crate::cli::script::configured;
+use crate::command::flink::check::saved::SavedHazard;
+use crate::command::flink::saved_job::{Detail, FINDING, Rerun};
+use crate::command::flink::upgrade::saved::SavedUpgrade;
+use crate::command::result::CommandResult;
+use crate::page::Terminal;
+use crate::report::Page;
+
+const NO_CLUSTER: &str = "this case runs without a cluster\n\
+                          help: use `pin`, or a plain `replay` or `explain`; a hazard is already shrunk";
+
+pub(super) struct FindingKind(pub(super) Registry);
+
+#[derive(serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum SavedFinding {
+    Check(Box<SavedHazard>),
+    Upgrade(Box<SavedUpgrade>),
+}
+
+impl JobKind for FindingKind {
+    fn name(&self) -> &'static str {
+        FINDING
+    }
+
+    fn noun(&self) -> &'static str {
+        "a case that runs without a cluster"
+    }
+
+    fn recognizes(&self, _: &str, _: &Options) -> bool {
+        false
+    }
+
+    fn open(&self, _: &str, _: &Options) -> Result<Vec<Box<dyn Job>>> {
+        Err(NO_CLUSTER.into())
+    }
+
+    fn restore(&self, _: &SavedJob, _: &[String], _: &Options) -> Result<Box<dyn Job>> {
+        Err(NO_CLUSTER.into())
+    }
+
+    fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>> {
+        let source = &file.source;
+        if ["timeline", "rows", "snapshot"].iter().any(|id| options.is_given(id)) {
+            return Err(format!("{source}: {NO_CLUSTER}").into());
+        }
+        let saved = file.keys.get(FINDING).cloned().unwrap_or_default();
+        let saved = serde_json::from_value(saved).map_err(|error| {
+            Diagnostic::new(source, format!("`finding` is invalid: {error}"))
+                .help("write the case again with `check` or `upgrade`")
+        })?;
+        let registry = configured(&self.0, options);
+        Ok(Box::new(FindingCase { saved, recorded: file.header.clone(), registry }))
+    }
+}
+
+struct FindingCase {
+    saved: SavedFinding,
+    recorded: CaseHeader,
+    registry: Registry,
+}
+
+impl FindingCase {
+    fn rerun(&self, detail: Detail) -> Result<Rerun> {
+        Ok(match &self.saved {
+            SavedFinding::Check(hazard) => hazard.rerun(detail, &self.registry)?,
+            SavedFinding::Upgrade(upgrade) => upgrade.rerun(detail, &self.registry)?,
+        })
+    }
+}
+
+impl Case for FindingCase {
+    fn run(&self) -> Result<Box<dyn Run>> {
+        Ok(Box::new(self.rerun(Detail::Finding)?))
+    }
+
+    fn explain(&self, is_json: bool) -> Result<CommandResult> {
+        let run = self.rerun(Detail::AllSteps)?;
+        let mut page = run.page.clone();
+        let comparison = Reproduction::new(&self.recorded, run.header()).weigh(&mut page);
+        let mut result = explanation(&run, page, is_json);
+        if !is_json {
+            result.text += &comparison;
+        }
+        Ok(result)
+    }
+}
+
+impl Run for Rerun {
+    fn header(&self) -> CaseHeader {
+        self.header.clone()
+    }
+
+    fn seed(&self) -> Option<u64> {
+        None
+    }
+
+    fn case_file(&self) -> Result<String> {
+        Err(NO_CLUSTER.into())
+    }
+
+    fn contents(&self, _: Terminal) -> Page {
+        self.page.clone()
+    }
+
+    fn page(&self, _: &str, terminal: Terminal) -> Page {
+        self.contents(terminal)
+    }
+
+    fn story(&self) -> String {
+        self.page.text(Terminal::NONE)
+    }
+
+    fn shrink(&self, _: ShrinkBudget, _: OnProgress<'_>) -> Result<Box<dyn Run>> {
+        Err(NO_CLUSTER.into())
+    }
+
+    fn details(&self) -> serde_json::Map<String, serde_json::Value> {
+        keys_of(self.json.clone())
+    }
+}

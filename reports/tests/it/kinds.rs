@@ -1,0 +1,161 @@
+//! Every command works for every kind of job, and a path gets the right kind.
+//!
+//! The rows of jars are beside the other tests of their engines.
+
+use std::path::Path;
+
+use self::table::Row;
+use crate::program::{Folder, PROGRAM};
+use crate::programs::{self, COUNT, RELIABLE, assert_says};
+
+pub(crate) mod table;
+
+fn row<'a>(kind: &'a str, folder: &'a str, job: &'a str, project_file: &'a str) -> Row<'a> {
+    Row {
+        kind,
+        program: PROGRAM,
+        folder: Path::new(folder),
+        variables: &[],
+        job,
+        project_file,
+        fault: "crash worker-1 at 3s",
+        fault_table: "at = '3s'\ncrash = { who = 'worker-1' }",
+        allow: "late-rows",
+        starts_programs: false,
+    }
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_scenario_has_all_commands() {
+    let folder = Folder::new("kinds-scenario");
+    let input = "input = { rate = '200/s', words = { count = 1000 } }";
+    let keys =
+        format!("name = 'job'\ntopology.name = 'word-count'\ncheckpoint.interval = '1s'\n{input}");
+    folder.write("job.toml", &keys);
+    let file = "job = 'job.toml'\nbug = ['restore-one-too-far']";
+    row("scenario", &folder.path(""), "job.toml --bug restore-one-too-far", file).check_commands();
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_script_has_all_commands() {
+    let folder = Folder::new("kinds-sql");
+    let job = "example.sql --bug restore-one-too-far --set checkpoint.interval=1s";
+    let file =
+        "scripts = ['example.sql']\nbug = ['restore-one-too-far']\nset.checkpoint.interval = '1s'";
+    row("sql", &folder.path(""), job, file).check_commands();
+}
+
+#[test]
+#[ignore = "slow: many child processes"]
+fn a_flux_file_has_all_commands() {
+    let Some(folder) = programs::job("kinds", RELIABLE, COUNT) else { return };
+    let (path, key) = (folder.path(""), "topology.components.work.key");
+    let (job, file) = (
+        format!("job.yaml --set '{key}=[\"key\"]'"),
+        format!("job = 'job.yaml'\nset.{key} = ['key']"),
+    );
+    let row = Row {
+        fault: "crash worker-2 at 8s",
+        fault_table: "at = '8s'\ncrash = { who = 'worker-2' }",
+        starts_programs: true,
+        ..row("flux", &path, &job, &file)
+    };
+    row.check_commands();
+    row.check_studies("job.yaml");
+}
+
+#[test]
+#[ignore = "slow: many or long runs"]
+fn scenarios_and_scripts_have_all_studies() {
+    let folder = Folder::new("kinds-studies");
+    row("scenario", &folder.path(""), "", "").check_studies("word-count");
+    row("sql", &folder.path(""), "", "").check_studies("example.sql");
+}
+
+#[test]
+fn an_option_of_another_kind_is_refused_by_the_name_of_this_one() {
+    let folder = Folder::new("kinds-options");
+    for (arguments, refusal) in [
+        ("run example.sql --instances 3", "`--instances` has no effect on a SQL script"),
+        ("campaign word-count --tuples 3", "`--tuples` has no effect on a scenario"),
+        ("plot example.sql --instances 3", "`--instances` has no effect on a SQL script"),
+        ("run --program true --bug x", "`--bug` has no effect on a Kafka application that a"),
+        ("plot --program true", "`plot` does not support a Kafka application that a command"),
+        ("run word-count --fault none --fault 'crash worker at 1s'", "`none` cannot be combined"),
+        ("run", "no job is named"),
+    ] {
+        assert_says(&folder.shell(&format!("stormglass {arguments}")), 64, refusal);
+    }
+}
+
+#[test]
+fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
+    let folder = Folder::new("kinds-file");
+    folder.shell("mkdir shop");
+    folder.write(
+        "shop/job.toml",
+        "name = 'job'\ntopology.name = 'word-count'\ninput.words.count = 50\ninput.rate = '1k/s'",
+    );
+    let plan = |keys: &str, arguments: &str| {
+        folder.write("shop/stormglass.toml", &format!("job = 'job.toml'\n{keys}"));
+        folder.shell(&format!("stormglass fault-plan shop {arguments}"))
+    };
+    let crash = "fault = ['crash worker-3 at 1s']";
+    assert_says(&plan(crash, ""), 0, "worker-3 crash");
+    assert_says(&plan(crash, "--fault none"), 0, "no faults");
+    assert_says(&plan("set.name = 'a'", ""), 0, "a with seed 0");
+    assert_says(&plan("set.name = 'a'", "--set name=b"), 0, "b with seed 0");
+    for (keys, error) in [
+        ("instaces = 3", "unknown key `instaces` help: did you mean `instances`?"),
+        ("allow-programs = true", "unknown key `allow-programs`"),
+        ("html = 'page.html'", "unknown key `html`"),
+        ("instances = 'many'", "shop/stormglass.toml: invalid value 'many'"),
+        ("input = 'rows.jsonl'", "`input` must be a table of TABLE=FILE"),
+        ("input.orders = '/etc/hosts'", "no file of the project's repository"),
+        ("functions = ['job.toml']", "add --allow-programs"),
+        ("flink = 'auto'", "add --allow-programs"),
+        ("job", "shop/stormglass.toml:2:"),
+    ] {
+        assert_says(&plan(keys, ""), 64, error);
+    }
+}
+
+#[test]
+fn a_jar_is_classified_by_the_classes_that_its_main_class_reaches() {
+    if std::env::var_os("STORMGLASS_SKIP_NOTHING").is_none() {
+        return;
+    }
+    let folder = Folder::new("kinds-jars");
+    let sources = [
+        ("Environment", "package org.apache.flink.streaming.api; public class Environment {}"),
+        ("Tool", "package org.apache.flink.util; public class Tool {}"),
+        ("StormSubmitter", "package org.apache.storm; public class StormSubmitter {}"),
+        ("Consumer", "package org.apache.kafka.clients; public class Consumer {}"),
+        ("Main", "import org.apache.flink.streaming.api.*; import org.apache.flink.util.*;
+            import org.apache.kafka.clients.*; import org.apache.storm.*;
+            class Copy { Object a = new Consumer(), b = new Tool(), c = 1e100, d = \"org/apache/storm/topology/\"; }
+            class Pipeline { Object a = new Environment(); }
+            class Setup { Object a = new Consumer(), b = new Pipeline(); }
+            class Words { Object a = new Consumer(), b = new StormSubmitter(); }"),
+    ];
+    for (name, text) in sources {
+        folder.write(&format!("{name}.java"), text);
+    }
+    let built = folder.shell(
+        "set -e; PATH=${JAVA_HOME:+$JAVA_HOME/bin:}$PATH; javac -d c *.java
+         mkdir c/docs; touch c/docs/flink-migration.txt; jar cfe app.jar Copy -C c .",
+    );
+    assert_eq!(built.err, "");
+    for (class, noun) in [
+        ("", "a Kafka application in a jar"),
+        ("--class Words", "a Storm jar"),
+        ("--class Setup", "a Flink jar"),
+        ("--flink auto", "a Flink jar"),
+    ] {
+        let option = if noun.contains("Flink") { "--instances 2" } else { "--bug x" };
+        assert_says(&folder.shell(&format!("stormglass run app.jar {class} {option}")), 64, noun);
+    }
+    assert_says(&folder.shell("stormglass plot app.jar"), 64, "`plot` does not support a Kafka");
+}
