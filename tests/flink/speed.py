@@ -19,7 +19,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-HOST = Path(__file__).resolve().parents[2] / "engine/flink-host"
+HOST = Path(__file__).resolve().parents[2] / "engine/hosts/flink"
 JVM = HOST.parent / "jvm"
 RECORDS = 1000
 BUFFER_TIMEOUT = "100ms"  # As in the mini cluster, and in most seeds of `campaign job.jar`.

@@ -48,11 +48,8 @@ const EXCLUDED: &[&str] = &[
     "sql/syntax",
     "physical/state_fields",
     "script/secrets",
-    "flink-host",
-    "engine/instances",
-    "engine/jvm",
+    "hosts",
     "kafka-wire",
-    "multilang",
     "hosted",
     "hosted_bolt",
     "user_function",
@@ -395,7 +392,7 @@ mod tests {
     #[test]
     fn code_for_other_programs_is_left_out() {
         assert!(is_in_scope("engine/src/task/bolt.rs"));
-        assert!(!is_in_scope("engine/multilang/src/shell.rs"));
+        assert!(!is_in_scope("engine/hosts/multilang/src/shell.rs"));
         assert!(!is_in_scope("engine/api/src/component/hosted_bolt.rs"));
     }
 }

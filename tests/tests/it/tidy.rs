@@ -260,7 +260,7 @@ const FULL_FOLDER: [(&str, &str); ENTRIES + 1] = [
 const UPPER_PACKAGE: (&str, &str) = ("scenarios/a/b/Cargo.toml", "[package]\nname = \"upper\"");
 
 const HOST_PACKAGE: (&str, &str) =
-    ("engine/jvm/Cargo.toml", "[package]\nname = \"stormglass-jvm\"");
+    ("engine/hosts/jvm/Cargo.toml", "[package]\nname = \"stormglass-jvm\"");
 
 const LONG: &str = "0123456789 0123456789 0123456789 0123456789 0123456789 \
                     0123456789 0123456789 0123456789 0123456789 0123456789";
@@ -367,12 +367,8 @@ fn layers(tree: &[Source]) -> Vec<String> {
 /// Reports core packages that depend on a host or an adapter. As no core package does so directly,
 /// none does so through another.
 fn hosts(tree: &[Source]) -> Vec<String> {
-    const ELSEWHERE: [&str; 6] =
-        ["flink", "flink-host", "instances", "jvm", "multilang", "programs"];
     let is_host = |manifest: &Source| {
-        let name = package_name(manifest).and_then(|name| name.strip_prefix("stormglass-"));
         manifest.path.split('/').any(|folder| matches!(folder, "hosts" | "adapters"))
-            || name.is_some_and(|name| ELSEWHERE.contains(&name))
     };
     let is_core = |manifest: &Source| {
         matches!(manifest.top_folder(), "sim" | "engine" | "scenarios") && !is_host(manifest)
@@ -468,8 +464,8 @@ fn threads(tree: &[Source]) -> Vec<String> {
     const THREADED: [&str; 4] = [
         "sim/runner/src/parallel.rs",
         "sim/runner/src/panics.rs",
-        "engine/flink-host/src/jvm.rs",
-        "engine/instances/src/processes.rs",
+        "engine/hosts/flink/src/jvm.rs",
+        "engine/hosts/instances/src/processes.rs",
     ];
     let simulated = |source: &&Source| {
         matches!(source.top_folder(), "sim" | "engine" | "scenarios")

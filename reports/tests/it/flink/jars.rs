@@ -1,4 +1,4 @@
-//! Java jobs on Flink 1.20 and 2.3. Their sources are in `engine/flink-host/tests/java`.
+//! Java jobs on Flink 1.20 and 2.3. Their sources are in `engine/hosts/flink/tests/java`.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -519,7 +519,7 @@ fn an_upgrade_names_the_fate_of_each_state() {
 #[ignore = "slow: JVMs"]
 fn an_upgrade_with_other_rows_names_the_field_that_it_resets() {
     let Some(project) = Project::new("reset", &FLINK_2) else { return };
-    let old = include_str!("../../../../engine/flink-host/tests/java/upgrades/SumInClass.java");
+    let old = include_str!("../../../../engine/hosts/flink/tests/java/upgrades/SumInClass.java");
     project.folder.shell("mkdir -p sources/upgrades");
     for (jar, field) in [("old.jar", "total"), ("new.jar", "balance")] {
         project.folder.write("sources/upgrades/SumInClass.java", &old.replace("total", field));

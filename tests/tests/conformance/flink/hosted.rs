@@ -20,7 +20,7 @@ use stormglass_tests::differential::case::{difference, list};
 use stormglass_tests::differential::recorder::CaseRecorder;
 use stormglass_tests::runs::map_in_parallel;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/flink-host/tests/sql");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/hosts/flink/tests/sql");
 
 /// Returns `None` without Flink, and says that the test is skipped.
 fn installed(release: &str) -> Option<Arc<FlinkInstallation>> {

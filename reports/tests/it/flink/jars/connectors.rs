@@ -1,4 +1,4 @@
-//! Jobs with real connectors. Their sources are in `engine/flink-host/tests/connectors`.
+//! Jobs with real connectors. Their sources are in `engine/hosts/flink/tests/connectors`.
 
 use super::assert_names;
 use super::project::{FLINK_2, Project};

@@ -7,9 +7,9 @@ use std::sync::OnceLock;
 
 use crate::program::{Folder, ProgramOutput};
 
-const JOBS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/flink-host/tests/java");
-const JVM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/jvm");
-const HOST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/flink-host");
+const JOBS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/hosts/flink/tests/java");
+const JVM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/hosts/jvm");
+const HOST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/hosts/flink");
 const QUICK_START: &str = "-J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC";
 
 pub(super) struct Release {

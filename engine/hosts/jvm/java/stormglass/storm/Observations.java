@@ -7,7 +7,7 @@ import java.util.*;
 import java.util.stream.IntStream;
 import stormglass.turns.Adapter;
 
-/** Writes the events of `scenarios/programs/src/storm/trace.rs`, with their fields in order. */
+/** Writes the events of `scenarios/adapters/programs/src/storm/trace.rs`, fields in order. */
 public final class Observations {
     private static final int MAX_DEPTH = 6;
     private static final int MAX_TEXT = 200;

@@ -19,7 +19,7 @@ import stormglass.turns.Hooks;
 
 /**
  * Starts one process of Storm: the user's `main`, or a worker. The system properties `stormglass.*`
- * come from `scenarios/programs/src/run/storm.rs`.
+ * come from `scenarios/adapters/programs/src/run/storm.rs`.
  */
 public final class Main {
     /** Makes a patched method without a result return at once. */

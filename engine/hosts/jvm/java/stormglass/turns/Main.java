@@ -15,7 +15,7 @@ import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Stream;
 
-/** Executes the simulator's commands, a line each. `engine/instances/src/jvm.rs` writes them. */
+/** Executes the commands that `engine/hosts/instances/src/jvm.rs` writes, a line each. */
 public final class Main {
     /** Real time for which a thread may keep its turn. */
     private static final int WATCHDOG_SECONDS = 60;
