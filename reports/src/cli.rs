@@ -184,16 +184,14 @@ pub fn definition(name: &str) -> Command {
 /// Parses a command line, and adds the keys of its project file.
 fn parse(kinds: &Kinds, arguments: Vec<OsString>) -> Result<Options, CommandError> {
     let root = HELP.apply(kinds.add_options(Cli::command()), &shell::program());
-    let mut options = Options::parse(&root, arguments)?;
-    // A review reads two versions of the file.
-    if options.command != "review" {
-        options = project_file::expand(options, &root, &KEYS)?;
-    }
+    let options = project_file::expand(Options::parse(&root, arguments)?, &root, &KEYS)?;
     if let Some(file) = options.file.as_ref().filter(|_| !options.is_given("allow_programs")) {
-        let folder = file.parent().unwrap_or(file);
+        let (folder, checkout) = (file.parent().unwrap_or(file), Checkout::default());
+        let help = "copy it there, name it on the command line, or add --allow-programs";
+        let confine = |path: &String| checkout.confine(folder, path).map_err(|why| why.help(help));
         for path in &options.file_paths {
-            let help = "copy it there, name it on the command line, or add --allow-programs";
-            Checkout::default().confine(folder, path).map_err(|problem| problem.help(help))?;
+            confine(path)?;
+            checkout.walk(path.as_ref(), &[]).iter().flatten().try_for_each(confine)?;
         }
     }
     secrets::hide(options, &root)

@@ -185,7 +185,14 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
 /// # Errors
 /// If the scenario does not exist, or it or a setting is invalid.
 pub fn load_scenario(name: &str, settings: &[Override]) -> Result<(Scenario, Files), Diagnostic> {
-    load_job(name, settings, &Registry::default().with_hosts())
+    let path = JobPath::of(name, settings);
+    if path.format == PathFormat::Project
+        && let [key, ..] = Project::open(Path::new(""), name, settings)?.option_keys()
+    {
+        let problem = Diagnostic::new(name, format!("only the command line reads the key `{key}`"));
+        return Err(problem.help("name the script, or remove the key"));
+    }
+    path.load(settings, &Registry::default().with_hosts())
 }
 
 /// As [`load_scenario`]. The registry says where Flink is, and whether a scenario may load its jar.

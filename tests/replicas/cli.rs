@@ -29,7 +29,7 @@ fn a_run_is_saved_replayed_shrunk_explained_and_pinned() {
     let cases = folder.path().join("tests/cases");
     replicas::harness().assert_pinned(&cases);
     let text = std::fs::read_to_string(cases.join("a.case.json")).unwrap();
-    std::fs::write(cases.join("a.case.json"), text.replace("power-loss", "pause")).unwrap();
+    std::fs::write(cases.join("a.case.json"), text.replace("crash-machine", "crash")).unwrap();
     assert!(std::panic::catch_unwind(|| replicas::harness().assert_pinned(&cases)).is_err());
     assert!(run(folder, 2, "replay tests/cases/a.case.json").starts_with("not reproduced"));
 }
@@ -85,7 +85,7 @@ fn medium_a_failure_of_a_shard_is_in_junit_and_on_the_page() {
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     run(folder, 1, "campaign --bug no-sync --seeds 1 --no-shrink --shard 1/2 --out shard");
     run(folder, 1, "merge shard --out all --junit junit.xml");
-    let (junit, name) = (read("junit.xml"), "linearizable after power-loss");
+    let (junit, name) = (read("junit.xml"), "linearizable after crash-machine");
     assert!(junit.contains(&format!(r#"<testcase name="{name}" classname="replicas""#)), "{junit}");
     assert!(read("all/index.html").contains(name));
     assert!(read("all/replicas-0-no-sync.min.html").contains("completes operation"));

@@ -110,7 +110,10 @@ impl CaseFile {
         let problem = if text.trim_start().starts_with('{') {
             match CaseHeader::from_json(&text) {
                 Ok((header, keys)) => return Ok(CaseFile { source, text, header, keys }),
-                Err(problem) => problem,
+                Err(problem) => match serde_json::from_str::<Value>(&text) {
+                    Ok(_) => problem,
+                    Err(error) => format!("the case is damaged: {error}"),
+                },
             }
         } else if path.extension().is_some_and(|ending| ending == "toml" || ending == "sql") {
             format!("this is a scenario, not a case\nhelp: use `run {source}`")

@@ -19,11 +19,11 @@ use crate::{campaign, shell, stderr};
 mod explain;
 pub mod kinds;
 pub mod options;
-pub(crate) mod output;
+mod output;
 mod pin;
 pub mod project_file;
 pub mod replay;
-mod run;
+pub(crate) mod run;
 pub(crate) mod shrink;
 mod snapshot;
 

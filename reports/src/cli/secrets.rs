@@ -8,14 +8,12 @@ use clap::{ArgMatches, Command, FromArgMatches};
 use stormglass_format::scenario::{Override, SourceText, folder_of};
 use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
 use stormglass_harness::command::options::Options;
+use stormglass_harness::command::project_file::JOB_IDS;
 use stormglass_harness::exit::CommandError;
 
 use super::project::ProjectArgs;
 use crate::files::project::Project;
 use crate::files::read;
-
-/// Ids of the arguments that name jobs.
-const JOBS: [&str; 5] = ["scenario", "scenarios", "file", "old", "new"];
 
 /// Returns the names of the placeholders that fill only passwords in a job. The command reports a
 /// job that does not open.
@@ -54,7 +52,7 @@ fn hide_variables(arguments: &[OsString], matches: &ArgMatches) -> Option<Vec<Os
         return None;
     }
     let mut args = ProjectArgs::from_arg_matches(matches).ok()?;
-    let mut jobs = JOBS.map(values).concat();
+    let mut jobs = JOB_IDS.map(values).concat();
     // The second file of a review is the new version, and no part of the old one.
     let further = if command == "review" { &mut jobs } else { &mut args.scripts };
     further.extend(values("more"));

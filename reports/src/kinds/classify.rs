@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use stormglass_format::scenario::{Override, Scenario};
-use stormglass_harness::command::options::Options;
+use stormglass_harness::command::options::{GivenOption, Options};
+use stormglass_harness::help::heading;
 use stormglass_sim::units::Names;
 
 use crate::cli::script::ScriptArgs;
@@ -75,6 +76,8 @@ fn classify(name: &str, options: &Options) -> (Kind, JobPath) {
     let flink = options.value::<PathBuf>("flink");
     settings.extend(script.implied_settings(name, flink.is_some()));
     let path = JobPath::of(name, &settings);
+    let is_for_application =
+        |given: &GivenOption| given.definition.get_help_heading() == Some(heading::KAFKA);
     let kind = match path.format {
         _ if options.is_given("program") => Kind::KafkaCommand,
         PathFormat::Jar | PathFormat::Flux { .. } if options.is_given("storm") => Kind::StormJar,
@@ -82,7 +85,7 @@ fn classify(name: &str, options: &Options) -> (Kind, JobPath) {
             match engine_of(name, script.jar.class.as_deref(), &script.jar.class_path) {
                 Some(Engine::Storm) => Kind::StormJar,
                 Some(Engine::Kafka) => Kind::KafkaJar,
-                None if options.is_given("instances") => Kind::KafkaJar,
+                None if options.given.iter().any(is_for_application) => Kind::KafkaJar,
                 Some(Engine::Flink) | None => Kind::FlinkJar,
             }
         }

@@ -15,9 +15,11 @@ use stormglass_format::scenario::{InputSource, Override, Scenario};
 use stormglass_harness::campaign::manifest::SavedJob;
 use stormglass_harness::case_file::CaseFile;
 use stormglass_harness::command::options::{Options, definitions};
+use stormglass_harness::command::project_file::IMPLYING;
 use stormglass_harness::help::heading;
 use stormglass_harness::job::{Case, Job, JobKind, Result};
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case as RecordedCase;
 use stormglass_topologies::Registry;
 
@@ -60,10 +62,6 @@ struct JobOptions {
     settings: Vec<Override>,
     #[command(flatten)]
     script: ScriptArgs,
-}
-
-#[derive(Args)]
-struct BugOption {
     /// Plant a bug (see `list --bugs`); may be repeated
     #[arg(long = "bug", value_name = "NAME")]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
@@ -134,6 +132,11 @@ fn fault_settings(options: &Options) -> Result<Vec<Override>> {
     Ok(options.faults()?.into_iter().flat_map(fault_overrides).collect())
 }
 
+/// Whether the faults of a scenario fit its input.
+fn has_plan(scenario: &Scenario, files: &Files, registry: &Registry) -> bool {
+    Setup::new(&Arc::new(scenario.clone()), registry, &|name| files.load(name), 0).is_ok()
+}
+
 /// Returns the settings with which the seeds of a campaign differ, if the job is no scenario.
 fn variations(kind: Kind, is_on_flink: bool) -> Vec<Override> {
     let (faults, hosted) = (files::script::RANDOM_FAULTS.into(), files::jar::VARIATIONS.into());
@@ -155,23 +158,20 @@ impl JobKind for ClusterKind {
     }
 
     fn options(&self, command: &str) -> Vec<Arg> {
-        let (job, bugs) = (definitions::<JobOptions>, definitions::<BugOption>);
+        let job = definitions::<JobOptions>;
         match command {
-            "run" => {
-                [definitions::<RunOptions>(), job(), bugs(), definitions::<OutputArgs>()].concat()
-            }
-            "campaign" => [job(), bugs()].concat(),
-            "explain" => [definitions::<ExplainArgs>(), job(), bugs()].concat(),
-            "fault-plan" => job(),
+            "run" => [definitions::<RunOptions>(), job(), definitions::<OutputArgs>()].concat(),
+            "campaign" | "fault-plan" => job(),
+            "explain" => [definitions::<ExplainArgs>(), job()].concat(),
             "replay" => definitions::<OutputArgs>(),
             _ => Vec::new(),
         }
     }
 
     fn recognizes(&self, name: &str, options: &Options) -> bool {
-        self.classifier.classify(name, options).0 == self.kind
-            && (!name.is_empty()
-                || !["run", "explain", "fault-plan", "plot"].contains(&&*options.command))
+        // Without a name, a campaign runs the catalog, and some studies have a job of their own.
+        let needs_name = IMPLYING.contains(&&*options.command) && options.command != "campaign";
+        !(name.is_empty() && needs_name) && self.classifier.classify(name, options).0 == self.kind
     }
 
     fn open(&self, name: &str, options: &Options) -> Result<Vec<Box<dyn Job>>> {
@@ -194,6 +194,12 @@ impl JobKind for ClusterKind {
         };
         settings.extend(given.iter().cloned().chain(fault_settings(options)?));
         let (mut scenario, mut files) = path.load(&settings, registry)?;
+        let has_faults = options.faults()?.is_some_and(|faults| !faults.is_empty());
+        if has_faults && !has_plan(&scenario, &files, registry) {
+            // A line may name any time of the input, also one outside the job's own fault phase.
+            settings.insert(0, Override::new("phases.storm", "0%..100%"));
+            (scenario, files) = path.load(&settings, registry)?;
+        }
         let runs_each_job = ["run", "campaign"].contains(&command);
         if runs_each_job {
             files::note_missing_secrets(&scenario, registry);

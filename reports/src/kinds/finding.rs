@@ -18,7 +18,7 @@ use crate::page::Terminal;
 use crate::report::Page;
 
 const NO_CLUSTER: &str = "this case runs without a cluster\n\
-                          help: use `pin`, or a plain `replay` or `explain`; a hazard is already shrunk";
+    help: use `pin`, or a plain `replay` or `explain`; a hazard is already shrunk";
 
 pub(super) struct FindingKind(pub(super) Registry);
 

@@ -65,7 +65,7 @@ fn a_wrong_argument_is_reported_by_the_argument_parser() {
     let folder = Folder::new("wrong_argument");
     assert_contains(&usage_error(&folder, &[]), &["Usage"]);
     assert_contains(&usage_error(&folder, &["runn"]), &["runn", "'run'"]);
-    assert_contains(&usage_error(&folder, &["run"]), &["SCENARIO"]);
+    assert_contains(&usage_error(&folder, &["run"]), &["no job is named"]);
     assert_contains(
         &usage_error(&folder, &["run", "word-count", "--seed", "x"]),
         &["`x` is not a seed"],

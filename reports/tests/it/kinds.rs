@@ -93,10 +93,10 @@ fn an_option_of_another_kind_is_refused_by_the_name_of_this_one() {
 #[test]
 fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
     let folder = Folder::new("kinds-file");
-    folder.shell("mkdir shop");
+    folder.shell("mkdir shop; ln -s /etc/hosts shop/none");
     folder.write(
         "shop/job.toml",
-        "name = 'job'\ntopology.name = 'word-count'\ninput.words.count = 50\ninput.rate = '1k/s'",
+        "name = 'job'\ntopology.name = 'word-count'\ninput.words.count = 2000\ninput.rate = '1k/s'",
     );
     let plan = |keys: &str, arguments: &str| {
         folder.write("shop/stormglass.toml", &format!("job = 'job.toml'\n{keys}"));
@@ -104,9 +104,16 @@ fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
     };
     let crash = "fault = ['crash worker-3 at 1s']";
     assert_says(&plan(crash, ""), 0, "worker-3 crash");
+    assert_says(&plan(crash, "--fault 'crash worker-2 at 1ms'"), 0, "worker-2 crash");
     assert_says(&plan(crash, "--fault none"), 0, "no faults");
     assert_says(&plan("set.name = 'a'", ""), 0, "a with seed 0");
     assert_says(&plan("set.name = 'a'", "--set name=b"), 0, "b with seed 0");
+    folder.write("stormglass.toml", "job = '--allow-programs'\nprogram = 'true'");
+    assert_says(&folder.run(&["run"]), 64, "`job` must name a job");
+    folder.write("stormglass.toml", "scripts = ['example.sql']\nexpectd = {}");
+    for command in ["campaign word-count .", "review example.sql .", "upgrade . example.sql"] {
+        assert_says(&folder.shell(&format!("stormglass {command}")), 64, "unknown key `expectd`");
+    }
     for (keys, error) in [
         ("instaces = 3", "unknown key `instaces` help: did you mean `instances`?"),
         ("allow-programs = true", "unknown key `allow-programs`"),
@@ -114,6 +121,10 @@ fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
         ("instances = 'many'", "shop/stormglass.toml: invalid value 'many'"),
         ("input = 'rows.jsonl'", "`input` must be a table of TABLE=FILE"),
         ("input.orders = '/etc/hosts'", "no file of the project's repository"),
+        ("set.input.csv.file = '/etc/hosts'", "no file of the project's repository"),
+        ("input.orders = 'none'", "no file of the project's repository"),
+        ("input.'a=b' = 'rows.jsonl'", "cannot have the name `a=b`"),
+        ("flink-version = 1.20", "needs quotes"),
         ("functions = ['job.toml']", "add --allow-programs"),
         ("flink = 'auto'", "add --allow-programs"),
         ("job", "shop/stormglass.toml:2:"),
@@ -128,23 +139,28 @@ fn a_jar_is_classified_by_the_classes_that_its_main_class_reaches() {
         return;
     }
     let folder = Folder::new("kinds-jars");
+    folder.shell("mkdir src");
     let sources = [
         ("Environment", "package org.apache.flink.streaming.api; public class Environment {}"),
         ("Tool", "package org.apache.flink.util; public class Tool {}"),
         ("StormSubmitter", "package org.apache.storm; public class StormSubmitter {}"),
         ("Consumer", "package org.apache.kafka.clients; public class Consumer {}"),
-        ("Main", "import org.apache.flink.streaming.api.*; import org.apache.flink.util.*;
+        (
+            "Main",
+            "import org.apache.flink.streaming.api.*; import org.apache.flink.util.*;
             import org.apache.kafka.clients.*; import org.apache.storm.*;
-            class Copy { Object a = new Consumer(), b = new Tool(), c = 1e100, d = \"org/apache/storm/topology/\"; }
+            class Copy { Object a = new Consumer(), b = new Tool(), c = 1e100,
+                d = \"org/apache/storm/topology/\"; }
             class Pipeline { Object a = new Environment(); }
             class Setup { Object a = new Consumer(), b = new Pipeline(); }
-            class Words { Object a = new Consumer(), b = new StormSubmitter(); }"),
+            class Words { Object a = new Consumer(), b = new StormSubmitter(); }",
+        ),
     ];
     for (name, text) in sources {
-        folder.write(&format!("{name}.java"), text);
+        folder.write(&format!("src/{name}.java"), text);
     }
     let built = folder.shell(
-        "set -e; PATH=${JAVA_HOME:+$JAVA_HOME/bin:}$PATH; javac -d c *.java
+        "set -e; PATH=${JAVA_HOME:+$JAVA_HOME/bin:}$PATH; javac -d c src/*.java
          mkdir c/docs; touch c/docs/flink-migration.txt; jar cfe app.jar Copy -C c .",
     );
     assert_eq!(built.err, "");

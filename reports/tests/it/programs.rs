@@ -139,7 +139,8 @@ fn a_case_replays_without_its_children_and_starts_them_only_with_the_flag() {
     assert_says(&folder.shell("stormglass shrink it.json"), 64, "`python3 child.py");
     assert_says(&folder.shell("stormglass shrink it.json --allow-programs --runs 6"), 1, "shrunk");
     folder.write("it.yaml", &folder.read("it.json"));
-    assert_says(&folder.shell("stormglass explain it.yaml"), 64, "unknown key");
+    assert_says(&folder.shell("stormglass explain it.yaml"), 64, "would start programs");
+    assert_says(&folder.shell("stormglass run it.yaml"), 64, "unknown key");
     std::fs::remove_file(folder.path("child.py")).unwrap();
     for case in ["it.json", "it.min.case.json"] {
         assert_says(&folder.run(&["replay", case]), 1, "reproduced: same digest");

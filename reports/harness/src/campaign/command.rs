@@ -15,7 +15,7 @@ use super::row::RunRow;
 use super::{job_count, page};
 use crate::command::kinds::Kinds;
 use crate::command::options::{Options, OutputOptions};
-use crate::command::output::RunReport;
+use crate::command::run;
 use crate::exit::{CommandError, CommandResult};
 use crate::job::Job;
 use crate::progress::Progress;
@@ -39,9 +39,8 @@ pub(crate) fn campaign(
     for job in &jobs {
         if let Some(run) = job.prepare(seeds.start)? {
             let ReportArgs { json, junit, html, .. } = args.report.clone();
-            let command = shell::command(&job.run_arguments(seeds.start));
-            return RunReport { name: job.name(), run, command, reproduction: None }
-                .finish(&OutputOptions { json, junit, html, ..OutputOptions::default() });
+            let outputs = OutputOptions { json, junit, html, ..OutputOptions::default() };
+            return run::report(&**job, seeds.start, run, None, &outputs, options);
         }
     }
     let bugs = Vec::from_iter(BTreeSet::from_iter(options.values("bugs")));

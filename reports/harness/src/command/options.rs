@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
@@ -12,6 +12,7 @@ use stormglass_sim::settings::TreeNode;
 use crate::exit::CommandError;
 use crate::help::heading;
 use crate::text::page::{self, printable};
+use crate::text::words::unless_empty;
 use crate::{progress, shell, stderr, values};
 
 /// The options of all commands.
@@ -25,6 +26,8 @@ pub struct GlobalOptions {
     #[arg(short, long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
     pub quiet: bool,
     /// Let a scenario, a project file or a case start the programs that it names
+    ///
+    /// A project file may then also name paths outside its repository.
     #[arg(long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
     pub allow_programs: bool,
 }
@@ -243,7 +246,12 @@ impl Options {
     /// # Errors
     /// Without `--allow-programs`, or the answer "y".
     pub fn ask_consent(&self, source: &str, program: &str) -> Result<(), CommandError> {
-        let problem = printable(&format!("{source}: this file starts {program}"));
+        let others = self
+            .file_paths
+            .iter()
+            .filter(|path| !program.contains(*path) && Path::new(path).exists());
+        let others = unless_empty(", with ", &Vec::from_iter(others.cloned()).join(", "), "");
+        let problem = printable(&format!("{source}: this file starts {program}{others}"));
         let mut answer = String::new();
         let is_allowed = self.is_given("allow_programs");
         if !is_allowed && std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {

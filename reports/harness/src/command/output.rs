@@ -13,19 +13,19 @@ use crate::report::{PagePart, Urgency};
 use crate::stderr::note;
 use crate::text::page::Terminal;
 
-pub(crate) struct RunReport<'a> {
+pub(super) struct RunReport<'a> {
     /// The name of the job or the case, for JUnit.
-    pub(crate) name: &'a str,
-    pub(crate) run: Box<dyn Run>,
+    pub(super) name: &'a str,
+    pub(super) run: Box<dyn Run>,
     /// The command that repeats the run.
-    pub(crate) command: String,
+    pub(super) command: String,
     /// For a replay, the comparison with the recorded result.
-    pub(crate) reproduction: Option<Reproduction<'a>>,
+    pub(super) reproduction: Option<Reproduction<'a>>,
 }
 
 impl RunReport<'_> {
     /// Compares or stores the snapshots, writes the files, and returns the text to print.
-    pub(crate) fn finish(self, outputs: &OutputOptions) -> Result<CommandResult> {
+    pub(super) fn finish(self, outputs: &OutputOptions) -> Result<CommandResult> {
         let (run, terminal) = (&*self.run, Terminal::of_stdout());
         let mut page = run.page(&self.command, terminal);
         let (mut changes, mut stored) = (PagePart::new(Urgency::Error), Ok(()));

@@ -75,10 +75,14 @@ pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<Co
 
 fn describe_proof(invariant: Option<&str>, result: &PinnedResult) -> String {
     let bugs = result.bugs.join(", ");
-    match (invariant, result.verdict.is_failure(), bugs.is_empty()) {
-        (Some(name), true, true) => format!("breaks {name}: the test fails until the bug is fixed"),
-        (Some(name), false, false) => format!("breaks {name} with {bugs} planted, holds without"),
-        (Some(_), false, true) => "passes: the bug it reproduced is fixed".to_string(),
+    match (invariant, result.verdict, bugs.is_empty()) {
+        (Some(name), Verdict::Broken, true) => {
+            format!("breaks {name}: the test fails until the bug is fixed")
+        }
+        (Some(name), Verdict::Holds, false) => {
+            format!("breaks {name} with {bugs} planted, holds without")
+        }
+        (Some(_), Verdict::Holds, true) => "passes: the bug it reproduced is fixed".to_string(),
         _ => result.reason.clone(),
     }
 }

@@ -16,111 +16,172 @@ use crate::stderr::note;
 use crate::{output, shell};
 
 pub const PROJECT_FILE: &str = "stormglass.toml";
-/// Ids of the arguments by which commands name their job.
-const JOB_IDS: [&str; 3] = ["scenario", "scenarios", "file"];
+/// Ids of the arguments by which commands name their jobs.
+pub const JOB_IDS: [&str; 5] = ["scenario", "scenarios", "file", "old", "new"];
 /// The commands that read the file of the working directory if no job is named.
-const IMPLYING: [&str; 5] = ["run", "campaign", "explain", "fault-plan", "plot"];
+pub const IMPLYING: [&str; 5] = ["run", "campaign", "explain", "fault-plan", "plot"];
+/// The commands that read two versions of a project. They take no option from its file.
+const COMPARING: [&str; 2] = ["review", "upgrade"];
+/// Ids of the options of a campaign that are keys, although they do not describe the job.
+const CAMPAIGN_IDS: [&str; 2] = ["seeds", "max_unjudged"];
 
 /// Returns the key that stands for an argument of `campaign`, if one does.
 fn key_of(argument: &Arg) -> Option<&str> {
     let id = argument.get_id().as_str();
     match argument.get_long() {
         None if JOB_IDS.contains(&id) => Some("job"),
-        long => (describes_job(argument) || id == "seeds").then(|| long.unwrap_or(id)),
+        long => (describes_job(argument) || CAMPAIGN_IDS.contains(&id)).then(|| long.unwrap_or(id)),
     }
 }
 
-/// Returns the project file that a command line names or implies.
-fn find(options: &Options) -> Option<PathBuf> {
-    let named = options.given.iter().find(|given| JOB_IDS.contains(&given.id()));
-    let is_implied = IMPLYING.contains(&options.command.as_str()) && !options.is_given("program");
-    let mut paths = named
-        .iter()
-        .flat_map(|given| &given.values)
-        .map(PathBuf::from)
-        .chain((named.is_none() && is_implied).then(PathBuf::new));
-    paths.find_map(|path| {
-        let file = if path.ends_with(PROJECT_FILE) { path } else { path.join(PROJECT_FILE) };
-        file.is_file().then_some(file)
-    })
+/// Returns the project file that a path is or has.
+fn file_of(path: &str) -> Option<PathBuf> {
+    let path = Path::new(path);
+    let file = if path.ends_with(PROJECT_FILE) { path.into() } else { path.join(PROJECT_FILE) };
+    file.is_file().then_some(file)
 }
 
-/// Adds the keys of the project file, if there is one, to a command line.
+struct ProjectFile {
+    path: PathBuf,
+    /// Whether it names no `job` and no `program`, and so is itself the job.
+    is_own_job: bool,
+    /// The keys that stand for options, by the names of these.
+    options: Vec<(String, TreeNode)>,
+}
+
+impl ProjectFile {
+    fn read(path: PathBuf, root: &Command, own_keys: &[&str]) -> Result<ProjectFile, String> {
+        let (source, text) = (path.display(), output::read(&path)?);
+        // An error does not quote its line, which may hold a secret.
+        let table: TreeNode = toml::from_str(&text).map_err(|error| {
+            let line = text[..error.span().map_or(0, |span| span.start)].split('\n').count();
+            format!("{source}:{line}: {}", error.message())
+        })?;
+        let is_own_job = !["job", "program"].iter().any(|key| table.get(key).is_some());
+        let own_keys = if is_own_job { own_keys } else { &[] };
+        let campaign = root.find_subcommand("campaign").expect("each program has it");
+        let mut options = Vec::new();
+        for TreeEntry { key, value, .. } in table.entries() {
+            if own_keys.contains(&key.as_str()) {
+                continue;
+            }
+            let own_name = campaign.get_arguments().find_map(|argument| {
+                let mut aliases = argument.get_all_aliases().into_iter().flatten();
+                key_of(argument).filter(|own| own == key || aliases.any(|alias| alias == key))
+            });
+            let Some(name) = own_name else {
+                let keys = campaign.get_arguments().filter_map(key_of).chain(own_keys.to_vec());
+                let help = suggest(key, Vec::from_iter(keys), "keys");
+                return Err(format!("{source}: unknown key `{key}`\nhelp: {help}"));
+            };
+            options.push((name.to_string(), value.clone()));
+        }
+        Ok(ProjectFile { path, is_own_job, options })
+    }
+
+    /// Returns the arguments that the keys add to a command line, and the paths among them.
+    fn arguments(
+        &self,
+        command: &Command,
+        options: &Options,
+    ) -> Result<(Vec<GivenOption>, Vec<String>), String> {
+        let parts = self.path.parent().into_iter().flat_map(Path::components);
+        let folder = PathBuf::from_iter(parts.filter(|part| *part != Component::CurDir));
+        let (mut expansion, mut added) =
+            (Expansion { options, folder, paths: Vec::new() }, Vec::new());
+        let conflicts =
+            |one: &Arg, other: &Arg| command.get_arg_conflicts_with(one).contains(&other);
+        let source = self.path.display();
+        for (key, value) in &self.options {
+            let option = command.get_arguments().find(|own| key_of(own) == Some(key));
+            let mut given = options.given.iter().map(|given| &given.definition);
+            match option.filter(|_| !COMPARING.contains(&command.get_name())) {
+                // Other commands have other seeds than a campaign, or none.
+                _ if CAMPAIGN_IDS.contains(&&*key.replace('-', "_"))
+                    && options.command != "campaign" => {}
+                Some(own) if given.any(|other| conflicts(own, other) || conflicts(other, own)) => {}
+                Some(own) => added.extend(
+                    expansion
+                        .option(own, value)
+                        .map_err(|why| format!("{source}: `{key}` {why}"))?,
+                ),
+                None => note!("note: {source}: `{key}` has no effect on `{}`", options.command),
+            }
+        }
+        Ok((added, expansion.paths))
+    }
+}
+
+/// Adds the keys of the project file that a command line names or implies, if there is one.
 ///
 /// A file that names no `job` and no `program` is itself the job, if the program has `own_keys`
 /// for that. Those keys are left to the kind that opens the file.
 ///
 /// # Errors
-/// If the file cannot be read, or a key or a value is invalid.
+/// If a file cannot be read, or a key or a value is invalid.
 pub fn expand(
     options: Options,
     root: &Command,
     own_keys: &[&str],
 ) -> Result<Options, CommandError> {
-    let Some(path) = find(&options) else { return Ok(options) };
-    let source = path.display().to_string();
-    let text = output::read(&path)?;
-    // An error does not quote its line, which may hold a secret.
-    let table: TreeNode = toml::from_str(&text).map_err(|error| {
-        let line = text[..error.span().map_or(0, |span| span.start)].split('\n').count();
-        format!("{source}:{line}: {}", error.message())
-    })?;
-    let is_own_job = !["job", "program"].iter().any(|key| table.get(key).is_some());
-    let own_keys = if is_own_job { own_keys } else { &[] };
-
-    let mut root = root.clone();
-    root.build();
-    let arguments = |name| root.find_subcommand(name).expect("it exists").get_arguments();
-    let mut expansion = Expansion { options: &options, folder: path.parent(), paths: Vec::new() };
-    let mut added = Vec::new();
-    for TreeEntry { key, value, .. } in table.entries() {
-        if own_keys.contains(&key.as_str()) {
-            continue;
-        }
-        let has_key = |argument: &&Arg| {
-            let mut aliases = argument.get_all_aliases().into_iter().flatten();
-            key_of(argument).is_some_and(|own| own == key || aliases.any(|alias| alias == key))
-        };
-        let Some(option) = arguments("campaign").find(has_key) else {
-            let keys = arguments("campaign").filter_map(key_of).chain(own_keys.iter().copied());
-            let help = suggest(key, Vec::from_iter(keys), "keys");
-            return Err(format!("{source}: unknown key `{key}`\nhelp: {help}").into());
-        };
-        let is_same = |own: &&Arg| key_of(own) == key_of(option);
-        match arguments(&options.command).find(is_same) {
-            // `check` and `plot` have other seeds than a campaign.
-            _ if key == "seeds" && options.command != "campaign" => {}
-            Some(own) => added.extend(
-                expansion.option(own, value).map_err(|why| format!("{source}: `{key}` {why}"))?,
-            ),
-            None => note!("note: {source}: `{key}` has no effect on `{}`", options.command),
-        }
-    }
-    let file_paths = expansion.paths;
-
     let (named, others): (Vec<_>, Vec<_>) =
         options.given.iter().cloned().partition(|given| JOB_IDS.contains(&given.id()));
-    let is_changed = !added.is_empty() || !is_own_job;
-    if is_changed && named.iter().any(|given| given.values.len() > 1) {
-        return Err(format!("{source}: its options are for one job\nhelp: name it alone").into());
+    let mut names = Vec::from_iter(named.iter().flat_map(|given| given.values.clone()));
+    let may_imply = IMPLYING.contains(&options.command.as_str()) && !options.is_given("program");
+    let is_implied = names.is_empty() && may_imply;
+    let mut root = root.clone();
+    root.build();
+    let command = root.find_subcommand(&options.command).expect("it has matched");
+    let paths = names.iter().map(String::as_str).chain(is_implied.then_some("")).flat_map(file_of);
+    let mut found = None;
+    for path in Vec::from_iter(paths) {
+        let file = ProjectFile::read(path, &root, own_keys)?;
+        let (added, paths) = file.arguments(command, &options)?;
+        if names.len() > 1 && !added.is_empty() {
+            let source = file.path.display();
+            return Err(
+                format!("{source}: its options are for one job\nhelp: name it alone").into()
+            );
+        }
+        found = Some((file, added, paths)).filter(|_| names.len() <= 1);
     }
-    let mut words = vec![shell::program_name(), options.command.clone()];
-    match &named[..] {
-        [] if !own_keys.is_empty() => words.push(source.clone()),
-        [given] if is_own_job => words.extend(given.words()),
-        _ => {}
+    let Some((file, mut added, file_paths)) =
+        found.filter(|_| !COMPARING.contains(&command.get_name()))
+    else {
+        if may_imply && !others.iter().any(|given| describes_job(&given.definition)) {
+            note_unused_file(&names, &root, own_keys);
+        }
+        return Ok(options);
+    };
+    let (source, is_changed) = (file.path.display().to_string(), !added.is_empty());
+    if !file.is_own_job {
+        names.clear();
+    } else if is_implied && !own_keys.is_empty() {
+        names.push(source.clone());
     }
     added.extend(others);
     added.sort_by_key(|option| (option.definition.is_last_set(), !JOB_IDS.contains(&option.id())));
+    let mut words = [vec![shell::program_name(), options.command.clone()], names].concat();
     words.extend(added.iter().flat_map(GivenOption::words));
-    let expanded = Options::parse(&root, words.into_iter().map(OsString::from).collect()).map_err(
-        |error| {
-            let text = error.to_string();
-            let problem = text.split("\n\n").next().unwrap_or_default();
-            format!("{source}: {}", problem.trim_start_matches("error: "))
-        },
-    )?;
-    Ok(Options { file: is_changed.then_some(path), file_paths, ..expanded })
+    let words = words.into_iter().map(OsString::from).collect();
+    let expanded = Options::parse(&root, words).map_err(|error| {
+        let text = error.to_string();
+        let problem = text.split("\n\n").next().unwrap_or_default();
+        format!("{source}: {}", problem.trim_start_matches("error: "))
+    })?;
+    Ok(Options { file: is_changed.then_some(file.path), file_paths, ..expanded })
+}
+
+/// Says so if the file of the working directory has options for a job that is named without any.
+fn note_unused_file(names: &[String], root: &Command, own_keys: &[&str]) {
+    let file = file_of("").and_then(|path| ProjectFile::read(path, root, own_keys).ok());
+    let keys = file.map_or(Vec::new(), |file| file.options);
+    let is_named = |job: &str| names.iter().any(|name| name == job);
+    if keys.iter().any(|(key, value)| key == "job" && value.as_text().is_some_and(is_named))
+        && keys.iter().any(|(key, _)| key != "job" && key != "seeds")
+    {
+        note!("note: {PROJECT_FILE} has options for this job; they apply if you name no job");
+    }
 }
 
 /// Turns the values of keys into those of options.
@@ -128,7 +189,7 @@ struct Expansion<'a> {
     /// The command line, which takes precedence.
     options: &'a Options,
     /// The folder of the file.
-    folder: Option<&'a Path>,
+    folder: PathBuf,
     /// The paths that the keys have named so far.
     paths: Vec<String>,
 }
@@ -150,8 +211,7 @@ impl Expansion<'_> {
             };
             return Ok(is_set.then_some(GivenOption { definition, values: Vec::new() }));
         }
-        let form = option.get_value_names().map_or("", |names| names[0].as_str());
-        let mut values = Vec::new();
+        let (form, mut values) = (form_of(option), Vec::new());
         match &value.tree {
             SettingsTree::List(items) if items.is_empty() && id == "faults" => {
                 values.push("none".into())
@@ -162,61 +222,97 @@ impl Expansion<'_> {
             SettingsTree::Table(_) if form.contains('=') => {
                 let given = given.iter().flat_map(|given| &given.values);
                 let names = Vec::from_iter(given.filter_map(|pair| pair.split('=').next()));
-                for (name, value) in flatten(value, id == "settings")? {
-                    if !names.contains(&name.as_str()) {
-                        values.push(format!("{name}={}", self.resolve(form, value)));
+                for (name, value) in flatten(value, id == "settings") {
+                    if name.contains('=') {
+                        return Err(format!("cannot have the name `{name}`"));
+                    } else if names.contains(&name.as_str()) {
+                        continue;
                     }
+                    let text = match id {
+                        "settings" => self.setting(value),
+                        _ => self.resolve(option, scalar(value)?),
+                    };
+                    values.push(format!("{name}={text}"));
                 }
             }
             _ if form.contains('=') => return Err(format!("must be a table of {form}")),
             SettingsTree::List(items) if !JOB_IDS.contains(&id) => {
                 for item in items {
-                    values.push(self.resolve(form, scalar(item)?));
+                    values.push(self.resolve(option, scalar(item)?));
                 }
             }
-            _ => values.push(self.resolve(form, scalar(value)?)),
+            _ => values.push(self.resolve(option, scalar(value)?)),
         }
+        if JOB_IDS.contains(&id)
+            && values.iter().any(|job| job.starts_with('-') || file_of(job).is_some())
+        {
+            return Err("must name a job: no option, and no other project file".into());
+        }
+        // A printed command names the file, and repeats its values.
+        values.retain(|value| {
+            given.is_none_or(|given| option.is_positional() || !given.values.contains(value))
+        });
         Ok((!values.is_empty()).then_some(GivenOption { definition, values }))
     }
 
-    /// Makes a value that the help calls `form` relative to the working directory.
-    fn resolve(&mut self, form: &str, value: String) -> String {
-        let parts = self.folder.into_iter().flat_map(Path::components);
-        let folder = PathBuf::from_iter(parts.filter(|part| *part != Component::CurDir));
-        let is_path = ["FILE", "DIR", "JAR", "PATH", "JOB"].iter().any(|end| form.ends_with(end))
-            || form == "PLACE" && !value.contains(':');
-        if form == "COMMAND" && folder != Path::new("") {
-            return format!("cd {} && {value}", shell::quote(&folder.display().to_string()));
+    /// Makes a path or a command relative to the working directory.
+    fn resolve(&mut self, option: &Arg, value: String) -> String {
+        let (id, form) = (option.get_id().as_str(), form_of(option));
+        if form == "COMMAND" && self.folder != Path::new("") {
+            return format!("cd {} && {value}", shell::quote(&self.folder.display().to_string()));
         }
-        if !is_path || ["auto", "none"].contains(&value.as_str()) {
-            return value;
-        }
-        let path = folder.join(value).display().to_string();
-        self.paths.push(path.clone());
-        path
+        let path = self.folder.join(&value).display().to_string();
+        let is_path = match (id, value.as_str()) {
+            ("flink", "auto") | ("expected", "none") => false,
+            // A shipped scenario has no file.
+            _ if JOB_IDS.contains(&id) => value.contains('.') || Path::new(&path).exists(),
+            _ if form == "PLACE" => !value.contains(':'),
+            _ => ["FILE", "DIR", "JAR", "PATH"].iter().any(|end| form.ends_with(end)),
+        };
+        let value = if is_path { path } else { value };
+        self.paths.extend((is_path || JOB_IDS.contains(&id)).then(|| value.clone()));
+        value
     }
+
+    /// Returns the value of a setting as TOML. Any text in it may turn out to be a path.
+    fn setting(&mut self, value: &TreeNode) -> String {
+        match &value.tree {
+            SettingsTree::Text(text) => {
+                self.paths.extend([text.clone(), self.folder.join(text).display().to_string()]);
+            }
+            SettingsTree::List(items) => items.iter().for_each(|item| _ = self.setting(item)),
+            _ => value.entries().iter().for_each(|entry| _ = self.setting(&entry.value)),
+        }
+        value.to_string()
+    }
+}
+
+/// Returns the word by which the help stands for the value of an option, such as `TABLE=FILE`.
+fn form_of(option: &Arg) -> &str {
+    option.get_value_names().map_or("", |names| names[0].as_str())
 }
 
 fn scalar(value: &TreeNode) -> Result<String, String> {
     match &value.tree {
         SettingsTree::Text(text) => Ok(text.clone()),
         SettingsTree::List(_) | SettingsTree::Table(_) => Err("needs a single value here".into()),
+        // TOML would read the release 1.20 as 1.2.
+        SettingsTree::Real(_) => Err("needs quotes around a number with a point".into()),
         _ => Ok(value.to_string()),
     }
 }
 
-/// Returns each value of nested tables with its dotted name. Those of `--set` stay TOML.
-fn flatten(table: &TreeNode, is_toml: bool) -> Result<Vec<(String, String)>, String> {
+/// Returns each value of nested tables with its dotted name, whose parts may need quotes in TOML.
+fn flatten(table: &TreeNode, is_toml: bool) -> Vec<(String, &TreeNode)> {
     let mut pairs = Vec::new();
     for TreeEntry { key, value, .. } in table.entries() {
         let name = if is_toml { TreeKey(key).to_string() } else { key.clone() };
-        if !value.entries().is_empty() {
-            let inner = flatten(value, is_toml)?.into_iter();
-            pairs.extend(inner.map(|(rest, value)| (format!("{name}.{rest}"), value)));
+        if value.entries().is_empty() {
+            pairs.push((name, value));
         } else {
-            let text = scalar(value).or_else(|why| is_toml.then(|| value.to_string()).ok_or(why));
-            pairs.push((name, text?));
+            let inner = flatten(value, is_toml).into_iter();
+            pairs.extend(inner.map(|(rest, value)| (format!("{name}.{rest}"), value)));
         }
     }
-    Ok(pairs)
+    pairs
 }

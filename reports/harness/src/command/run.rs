@@ -10,7 +10,7 @@ use super::output::RunReport;
 use crate::case_file::{self, RUNS_FOLDER};
 use crate::exit::{CommandResult, ExitStatus};
 use crate::help::heading;
-use crate::job::{Job, Result};
+use crate::job::{Job, Result, Run};
 use crate::shell;
 
 #[derive(Clone, Debug, Args)]
@@ -61,10 +61,21 @@ pub(super) fn run(args: &RunArgs, kinds: &Kinds, options: &Options) -> Result<Co
 
 fn run_job(args: &RunArgs, job: &dyn Job, options: &Options) -> Result<CommandResult> {
     let seed = args.seed.seed;
-    let run = job.case(seed)?.run()?;
+    report(job, seed, job.case(seed)?.run()?, args.case.clone(), &args.outputs, options)
+}
+
+/// Reports the run of a seed. Saves its case at `path`, or at the default path if it has failed.
+pub(crate) fn report(
+    job: &dyn Job,
+    seed: u64,
+    run: Box<dyn Run>,
+    path: Option<PathBuf>,
+    outputs: &OutputOptions,
+    options: &Options,
+) -> Result<CommandResult> {
     let has_failed = run.header().invariant.is_some();
     let name = case_file::name(job.name(), run.seed().unwrap_or(seed), &options.values("bugs"));
-    let path = args.case.clone().or(has_failed.then(|| Path::new(RUNS_FOLDER).join(name)));
+    let path = path.or(has_failed.then(|| Path::new(RUNS_FOLDER).join(name)));
     let mut saved = Ok(());
     if let Some(path) = &path {
         saved = case_file::write(path, &run.case_file()?);
@@ -74,7 +85,7 @@ fn run_job(args: &RunArgs, job: &dyn Job, options: &Options) -> Result<CommandRe
         _ => shell::command(&job.run_arguments(seed)),
     };
     let report = RunReport { name: job.name(), run, command, reproduction: None };
-    let mut result = report.finish(&args.outputs)?;
+    let mut result = report.finish(outputs)?;
     result.record_write_error(saved);
     Ok(result)
 }

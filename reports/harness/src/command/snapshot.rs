@@ -50,7 +50,7 @@ fn sorted<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     lines
 }
 
-/// Adds the removed and the added lines in order, with `context` unchanged lines around each change.
+/// Adds the removed and added lines in order, with `context` unchanged lines around each change.
 fn add_unified_diff(old: &[&str], new: &[&str], context: usize, part: &mut PagePart) {
     let operations = similar::capture_diff_slices(Algorithm::Myers, old, new);
     for operation in similar::group_diff_ops(operations, context).concat() {

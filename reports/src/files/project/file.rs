@@ -32,7 +32,7 @@ pub(crate) const KEYS: [&str; 17] = [
     "allow",
 ];
 
-/// The keys of `stormglass.toml` for a SQL project. After loading, paths are relative to the working directory.
+/// The keys of a SQL project. After loading, paths are relative to the working directory.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub(super) struct ProjectFile {

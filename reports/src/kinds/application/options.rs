@@ -16,6 +16,7 @@ use stormglass_sim::settings::suggest;
 use super::storm;
 use crate::cli::program::ProgramArgs;
 use crate::cli::script::ScriptArgs;
+use crate::files::jar::is_jar;
 use crate::files::jars::jars_in;
 use crate::kinds::classify::Kind;
 
@@ -31,6 +32,9 @@ pub(super) fn job(
 ) -> Result<ProgramJob, CommandError> {
     let (name, mut executable) = match &args.program {
         Some(line) => command(line, path, args.port)?,
+        None if !Path::new(path).is_file() => {
+            return Err(format!("{path}: there is no such file\nhelp: build the job first").into());
+        }
         None => jar(path, script, args),
     };
     let mut platform = Platform::Kafka;
@@ -126,7 +130,7 @@ fn command(
 
 /// Returns the name of the job, too. Storm's own class runs a Flux file.
 fn jar(path: &str, script: &ScriptArgs, args: &ProgramArgs) -> (String, Executable) {
-    let mut class_path = Vec::from_iter(path.ends_with(".jar").then(|| path.to_string()));
+    let mut class_path = Vec::from_iter(is_jar(path).then(|| path.to_string()));
     let (mut class, mut arguments) = (script.jar.class.clone(), script.jar.arguments.clone());
     if class_path.is_empty() {
         class = Some(storm::FLUX.into());

@@ -45,7 +45,8 @@ pub struct OutputArgs {
     #[arg(help_heading = heading::OUTPUT, hide_short_help = true)]
     pub encoded: bool,
     /// Write only what happened from this virtual time on, e.g. 20s
-    #[arg(long, value_name = "TIME", conflicts_with = "final_table", value_parser = values::instant)]
+    #[arg(long, value_name = "TIME", value_parser = values::instant)]
+    #[arg(conflicts_with = "final_table")]
     #[arg(help_heading = heading::OUTPUT, hide_short_help = true)]
     pub from: Option<Instant>,
     /// Write only what happened before this virtual time

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stormglass::cli::{Cli, execute};
+use stormglass::cli::execute;
 use stormglass::prelude::*;
 
 use crate::program::Folder;
@@ -85,8 +85,8 @@ fn registry() -> Registry {
 /// Runs a command, in which `./` is the folder. Returns its text on one line.
 fn command(folder: &Folder, line: &str) -> String {
     let words = ["stormglass"].into_iter().chain(line.split(' '));
-    let cli: Cli = clap::Parser::parse_from(words.map(|word| word.replace("./", &folder.path(""))));
-    let text = execute(&cli.command, &registry()).unwrap().text;
+    let words = words.map(|word| word.replace("./", &folder.path("")));
+    let text = execute(words, &registry()).unwrap().text;
     println!("{text}");
     Vec::from_iter(text.split_whitespace()).join(" ")
 }

@@ -145,6 +145,7 @@ fn the_command_line_compares_and_accepts() {
     let page = run("", 1, "kept/story.txt differs from this run in its order");
     let diff =
         Vec::from_iter(page.lines().skip_while(|line| !line.contains("in its order")).skip(1));
+    let first = Vec::from_iter(first.split_whitespace()).join(" ");
     assert_eq!(diff[0], format!("new      {first}"), "{page}");
     assert!(diff[1].starts_with("both "), "{page}");
     assert!(diff.contains(&format!("old      {first}").as_str()), "{page}");

@@ -296,6 +296,7 @@ fn the_restart_strategy_of_a_script_takes_effect() {
 fn arguments_without_an_effect_are_refused() {
     let folder = job("arguments", &format!("EXPLAIN {COUNT}"));
     assert_shows(&folder.run(&["run", "job.sql", "--set", "a=1"]), 64, &["nothing to run"]);
+    let folder = job("arguments", COUNT);
     let twice = folder.run(&["run", "job.sql", "--input", "clicks=a", "--input", "clicks=b"]);
     assert_shows(&twice, 64, &["two files"]);
 }

@@ -80,10 +80,9 @@ impl Variant {
         };
         // Some sinks duplicate outputs under any mechanism, so fall back to weaker guarantees.
         let weaker = Guarantee::ALL.iter().filter(|guarantee| **guarantee > strongest);
-        let mut result = with_guarantee(&strongest);
-        for guarantee in weaker {
-            result = result.or_else(|_| with_guarantee(guarantee));
-        }
-        result
+        // If all fail, the error is that of a guarantee that such sinks allow.
+        let mut results = [&strongest].into_iter().chain(weaker).map(with_guarantee);
+        let found = results.find_map(Result::ok);
+        found.map_or_else(|| with_guarantee(&strongest.max(Guarantee::AtLeastOnce)), Ok)
     }
 }

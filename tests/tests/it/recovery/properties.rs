@@ -8,9 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use clap::Parser;
 use serde_json::Value;
-use stormglass::cli::{self, Cli};
+use stormglass::cli;
 use stormglass_cluster::cluster::deployments::deployment_of;
 use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::UnknownRecovery;

@@ -14,6 +14,7 @@ use super::UpgradeArgs;
 use crate::cli::script::ScriptArgs;
 use crate::command::result::CommandResult;
 use crate::files::hosts::Hosts;
+use crate::files::jars::{Engine, engine_of};
 use crate::kinds::classify::Kind;
 use crate::report::Page;
 use crate::report::json::ResultJson;
@@ -59,6 +60,11 @@ fn check_arguments(args: &UpgradeArgs) -> Result<(), Diagnostic> {
     if !files::jar::is_jar(&args.new) {
         let problem = Diagnostic::new(&args.new, "only a jar starts from the savepoint of a jar");
         return Err(problem.help("name a .jar file"));
+    }
+    let engine = engine_of(&args.old, args.jar.class.as_deref(), &args.jar.class_path);
+    if engine.is_some_and(|engine| engine != Engine::Flink) {
+        let problem = Diagnostic::new(&args.old, "this is a Kafka application or a Storm jar");
+        return Err(problem.help("`upgrade` takes Flink jobs, which have savepoints"));
     }
     let options =
         [("--pause", args.pause.is_some()), ("--drain", args.drain), ("--native", args.native)];

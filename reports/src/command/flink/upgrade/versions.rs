@@ -17,7 +17,6 @@ use crate::command::flink::check::user_data::records_of;
 use crate::files::Files;
 use crate::files::hosts::Hosts;
 use crate::files::project::Project;
-use crate::stderr::note;
 
 pub(crate) const DEFAULT_RECORDS: u32 = 200;
 
@@ -53,9 +52,6 @@ impl ProjectVersion {
         };
         let settings = settings_for(Vec::new())?;
         let project = Project::open_with(root, name, &settings, |_| true)?;
-        for key in project.option_keys() {
-            note!("note: {name}: `{key}` has no effect on this command");
-        }
         if project.script.text.is_empty() || project.has_jar() {
             let help = "name a project of SQL; `upgrade` also takes two jars";
             return Err(Diagnostic::new(name, "this is not a script").help(help));
