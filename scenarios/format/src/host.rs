@@ -52,7 +52,7 @@ pub trait JobLoader: Send + Sync + RefUnwindSafe {
         Ok(source)
     }
 
-    /// Validates the host's own table.
+    /// Validates the host's own table. It is called for every job, hosted or not.
     fn validate(&self, _: &Scenario) -> Result<(), Diagnostic> {
         Ok(())
     }
@@ -115,8 +115,10 @@ impl Scenario {
     /// # Errors
     /// As [`Scenario::loader`] and [`JobLoader`].
     pub fn prepared(self, registry: &Registry, seed: u64) -> Result<Scenario, Diagnostic> {
+        for host in registry.hosts::<Arc<dyn JobLoader>>() {
+            host.validate(&self)?;
+        }
         let Some(host) = self.loader(registry)? else { return Ok(self) };
-        host.validate(&self)?;
         host.prepare(self, seed)
     }
 

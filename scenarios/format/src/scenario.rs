@@ -126,7 +126,7 @@ pub use submission::SubmissionSpec;
 pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
 pub use topology::ScriptEngine;
 pub use topology::component::{
-    ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, StormGrouping, StormSettings,
+    ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, StormGrouping,
 };
 pub use topology::vertex::{Exchange, Vertex};
 pub use topology::{TopologyChoice, TopologySettings};

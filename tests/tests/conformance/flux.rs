@@ -63,7 +63,8 @@ fn build(case: &Value) -> Result<Value, Diagnostic> {
     let flux = FluxTopology::read(arguments[0], &FluxFiles { read: &read, filter, environment })?;
     let scenario = Scenario::from_tree(flux.scenario(), arguments[0], &[])?;
     let topology = scenario.topology(&Registry::default().with_hosts())?;
-    let tasks = storm_job(&scenario, &TopologyBuilder::new("")).tasks(&topology).into_iter();
+    let tasks =
+        storm_job(&scenario, &TopologyBuilder::new("")).unwrap().tasks(&topology).into_iter();
     let tasks = tasks.map(|task| task.map_or("__acker", |task| &topology.component_of(task).name));
     let [spouts, bolts] = [true, false].map(|is_spout| {
         Value::from_iter(

@@ -4,11 +4,13 @@
 //! path, and `arguments` are the words after `--`. The keys become arguments, so they have the
 //! meaning and the errors of their options. Arguments of the command line take precedence.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 
 use clap::{Arg, ArgAction, Command};
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode, suggest};
+use toml::Spanned;
 
 use super::options::{GivenOption, Options, describes_job};
 use crate::exit::CommandError;
@@ -53,15 +55,19 @@ impl ProjectFile {
     fn read(path: PathBuf, root: &Command, own_keys: &[&str]) -> Result<ProjectFile, String> {
         let (source, text) = (path.display(), output::read(&path)?);
         // An error does not quote its line, which may hold a secret.
-        let table: TreeNode = toml::from_str(&text).map_err(|error| {
-            let line = text[..error.span().map_or(0, |span| span.start)].split('\n').count();
-            format!("{source}:{line}: {}", error.message())
-        })?;
-        let is_own_job = !["job", "program"].iter().any(|key| table.get(key).is_some());
+        let place = |offset: usize| format!("{source}:{}", text[..offset].split('\n').count());
+        let table: BTreeMap<Spanned<String>, TreeNode> =
+            toml::from_str(&text).map_err(|error| {
+                format!("{}: {}", place(error.span().map_or(0, |span| span.start)), error.message())
+            })?;
+        let is_own_job = !["job", "program"].iter().any(|key| table.contains_key(*key));
         let own_keys = if is_own_job { own_keys } else { &[] };
         let campaign = root.find_subcommand("campaign").expect("each program has it");
         let mut options = Vec::new();
-        for TreeEntry { key, value, .. } in table.entries() {
+        let mut entries = Vec::from_iter(&table);
+        entries.sort_by_key(|(key, _)| key.span().start);
+        for (key, value) in entries {
+            let (offset, key) = (key.span().start, key.get_ref());
             if own_keys.contains(&key.as_str()) {
                 continue;
             }
@@ -72,7 +78,7 @@ impl ProjectFile {
             let Some(name) = own_name else {
                 let keys = campaign.get_arguments().filter_map(key_of).chain(own_keys.to_vec());
                 let help = suggest(key, Vec::from_iter(keys), "keys");
-                return Err(format!("{source}: unknown key `{key}`\nhelp: {help}"));
+                return Err(format!("{}: unknown key `{key}`\nhelp: {help}", place(offset)));
             };
             options.push((name.to_string(), value.clone()));
         }

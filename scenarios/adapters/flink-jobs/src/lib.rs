@@ -61,6 +61,9 @@ impl JobLoader for FlinkHost {
     }
 
     fn validate(&self, scenario: &Scenario) -> Result<(), Diagnostic> {
+        if !self.accepts(scenario.hosting()) {
+            return Ok(());
+        }
         JarSettings::of(scenario)?
             .check(scenario)
             .map_err(|wrong| scenario.origin.locate_invalid(wrong))

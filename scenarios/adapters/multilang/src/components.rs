@@ -17,6 +17,8 @@ use stormglass_sql_formats::function_calls::JsonFunctions;
 use stormglass_sql_plan::Script;
 use stormglass_topologies::Registry;
 
+use crate::settings::StormSettings;
+
 const KRYO: &str = "topology.kryo.register";
 /// The settings of Storm, among the defaults below, that a component may override.
 const PER_COMPONENT: [&str; 3] = [TICKS, "topology.max.spout.pending", "topology.debug"];
@@ -39,6 +41,7 @@ impl JsonFunctions for PythonCode {
 
 fn program(
     scenario: &Scenario,
+    storm: &StormSettings,
     command: Vec<String>,
     env: BTreeMap<String, String>,
     folder: &str,
@@ -50,15 +53,19 @@ fn program(
         command,
         env,
         folder,
-        timeout: scenario.topology.storm.timeout,
+        timeout: storm.timeout,
         seed,
         programs,
         secrets: scenario.origin.secrets(),
     }
 }
 
-fn component_program(scenario: &Scenario, spec: &ComponentSpec) -> ChildProgram {
-    program(scenario, spec.command.clone(), spec.env.clone(), &scenario.topology.storm.folder)
+fn component_program(
+    scenario: &Scenario,
+    storm: &StormSettings,
+    spec: &ComponentSpec,
+) -> ChildProgram {
+    program(scenario, storm, spec.command.clone(), spec.env.clone(), &storm.folder)
 }
 
 /// Returns the scenario of one run, whose children get their answers from `programs`.
@@ -70,14 +77,16 @@ pub(crate) fn with_programs(
     programs: &Programs,
     seed: u64,
 ) -> Result<Scenario, Diagnostic> {
+    let storm = StormSettings::of(&scenario)?;
     let python = |file: &String| {
-        program(&scenario, vec![PythonFile::INTERPRETER.into(), file.clone()], BTreeMap::new(), "")
+        let command = vec![PythonFile::INTERPRETER.into(), file.clone()];
+        program(&scenario, &storm, command, BTreeMap::new(), "")
     };
     let files = scenario.topology.functions.values().map(|function| &function.file);
     let files = BTreeMap::from_iter(files.map(|file| (file.clone(), python(file))));
     let shells = scenario.topology.components.values().filter(|spec| spec.kind.is_program());
-    let all = shells.map(|spec| component_program(&scenario, spec)).chain(files.values().cloned());
-    let all = Vec::from_iter(all);
+    let all = shells.map(|spec| component_program(&scenario, &storm, spec));
+    let all = Vec::from_iter(all.chain(files.values().cloned()));
     let commands: BTreeSet<String> = all.iter().map(|program| format!("\n{program}")).collect();
     if let Programs::Refused = programs {
         let commands = String::from_iter(commands);
@@ -117,8 +126,14 @@ fn storm_defaults(scenario: &Scenario) -> Json {
 }
 
 /// Returns the facts that the programs share, if they are added to `builder`.
-pub fn storm_job(scenario: &Scenario, builder: &TopologyBuilder) -> StormJob {
-    let storm = &scenario.topology.storm;
+///
+/// # Errors
+/// If `topology.storm` is invalid.
+pub fn storm_job(scenario: &Scenario, builder: &TopologyBuilder) -> Result<StormJob, Diagnostic> {
+    Ok(shared_facts(scenario, &StormSettings::of(scenario)?, builder))
+}
+
+fn shared_facts(scenario: &Scenario, storm: &StormSettings, builder: &TopologyBuilder) -> StormJob {
     let mut conf = storm_defaults(scenario).as_object().cloned().unwrap_or_default();
     conf.extend(json_table(&storm.conf.0));
     if let Some(Json::Array(classes)) = conf.get(KRYO) {
@@ -139,6 +154,7 @@ fn shell_spec(
     name: &str,
     builder: &TopologyBuilder,
     job: &Arc<StormJob>,
+    storm: &StormSettings,
 ) -> Result<ShellSpec, InvalidValue> {
     let (spec, defaults) = (&scenario.topology.components[name], storm_defaults(scenario));
     let mut conf = json_table(&spec.conf.0);
@@ -160,12 +176,12 @@ fn shell_spec(
     let direct =
         scenario.read_streams(builder, name).into_iter().filter(|(_, is_direct)| *is_direct);
     Ok(ShellSpec {
-        program: Arc::new(component_program(scenario, spec)),
+        program: Arc::new(component_program(scenario, storm, spec)),
         streams: spec.declared_streams(),
         direct_streams: direct.map(|(stream, _)| stream).collect(),
         conf,
         tick,
-        idle_calls: scenario.topology.storm.idle_calls,
+        idle_calls: storm.idle_calls,
         job: Arc::clone(job),
     })
 }
@@ -175,10 +191,11 @@ pub(crate) fn build(
     registry: &Registry,
     loaded: Option<&Script>,
 ) -> Result<TopologyBuilder, Diagnostic> {
+    let storm = StormSettings::of(scenario)?;
     let job = OnceCell::new();
     scenario.builder_with(registry, loaded, &|builder, name| {
-        let job = job.get_or_init(|| Arc::new(storm_job(scenario, builder)));
-        let shell = shell_spec(scenario, name, builder, job)?;
+        let job = job.get_or_init(|| Arc::new(shared_facts(scenario, &storm, builder)));
+        let shell = shell_spec(scenario, name, builder, job, &storm)?;
         let spec = &scenario.topology.components[name];
         Ok(match spec.kind.is_spout() {
             true => builder.spout(name, ShellSpout::new(shell), spec.tasks),

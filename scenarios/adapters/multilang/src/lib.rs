@@ -1,6 +1,7 @@
 //! The host of jobs with multilang spouts and bolts, or with SQL functions in Python.
 //!
-//! It reads `topology.functions`, `topology.storm` and the programs of `topology.components`.
+//! It owns `topology.storm`, and starts the programs of `topology.functions` and
+//! `topology.components`. The core declares those two: it plans the functions and wires the graph.
 //!
 //! * `components` starts them as subprocesses, and [`flux`] reads Storm's own files.
 //! * `check` compares a run with the same job without faults.
@@ -8,6 +9,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_api::ids::{Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_api::topology::builder::TopologyBuilder;
@@ -27,8 +29,10 @@ use stormglass_topologies::Registry;
 mod check;
 mod components;
 pub mod flux;
+mod settings;
 
 pub use components::storm_job;
+use settings::StormSettings;
 
 #[derive(Clone, Debug, Default)]
 pub struct MultilangHost(pub Programs);
@@ -36,6 +40,14 @@ pub struct MultilangHost(pub Programs);
 impl JobLoader for MultilangHost {
     fn accepts(&self, hosting: Hosting) -> bool {
         hosting == Hosting::Subprocesses
+    }
+
+    fn schema(&self, generator: &mut SchemaGenerator) -> Option<(&'static str, Schema)> {
+        Some(("storm", StormSettings::json_schema(generator)))
+    }
+
+    fn validate(&self, scenario: &Scenario) -> Result<(), Diagnostic> {
+        StormSettings::of(scenario).map(drop)
     }
 
     fn prepare(&self, scenario: Scenario, seed: u64) -> Result<Scenario, Diagnostic> {

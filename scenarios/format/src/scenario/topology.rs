@@ -10,7 +10,7 @@ use stormglass_sim::settings::{
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
-use super::topology::component::{ComponentSpec, FunctionSpec, StormSettings};
+use super::topology::component::{ComponentSpec, FunctionSpec};
 use super::topology::vertex::Vertex;
 
 pub(super) mod component;
@@ -97,7 +97,8 @@ pub struct TopologyChoice {
     pub extends: bool,
     /// Settings of all programs.
     #[setting(default, not_drawn = "a generated job starts no program")]
-    pub storm: StormSettings,
+    #[serde(skip_serializing_if = "TopologySettings::is_absent")]
+    pub storm: TopologySettings,
     /// Functions of the script that are written in Python, by name. `--functions` writes them.
     #[setting(default, not_drawn = "a generated job starts no program")]
     pub functions: BTreeMap<String, FunctionSpec>,

@@ -17,7 +17,8 @@ const JAVA: &str = "Storm runs this Java class";
 
 pub(crate) fn unsimulated(scenario: &Scenario) -> Vec<UnsimulatedInput> {
     let (mut inputs, mut limits) = (Vec::new(), BTreeSet::new());
-    let shared = json_table(&scenario.topology.storm.conf.0);
+    // Kafka spouts and sinks need no host, so these settings are judged here.
+    let shared = scenario.topology.storm.0.find("conf").map(json_table).unwrap_or_default();
     for (key, value) in &shared {
         let difference = difference(key, value).or_else(|| missing_key(key, value, scenario));
         inputs.extend(difference.map(|text| UnsimulatedInput::new(key, text)).or(misspelt(key)));

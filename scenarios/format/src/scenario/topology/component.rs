@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_sim::settings::settings;
-use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
 use super::TopologySettings;
@@ -109,28 +108,6 @@ pub enum StormGrouping {
     None,
     /// To one of two tasks for each key.
     PartialKey,
-}
-
-/// Settings of all programs of a topology.
-#[settings]
-#[derive(Clone, PartialEq, Debug)]
-pub struct StormSettings {
-    /// Working directory of spouts and bolts, relative to the scenario.
-    #[setting(default = String::new())]
-    pub folder: String,
-    /// Settings that the children receive. "topology.tick.tuple.freq.secs" also makes ticks.
-    #[setting(default)]
-    #[serde(skip_serializing_if = "TopologySettings::is_absent")]
-    pub conf: TopologySettings,
-    /// Real time in which a child must finish a turn.
-    #[setting(default = Span::secs(10))]
-    pub timeout: Span,
-    /// Number of calls without a tuple after which a spout is taken to have no more.
-    #[setting(default = 40)]
-    pub idle_calls: u32,
-    /// Whether an emission that Storm 2.8.4 does not survive is an error, and not a warning.
-    #[setting(default = false)]
-    pub strict: bool,
 }
 
 /// A function of a script that is written in Python.
