@@ -108,6 +108,11 @@ fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
     assert_says(&plan(crash, "--fault none"), 0, "no faults");
     assert_says(&plan("set.name = 'a'", ""), 0, "a with seed 0");
     assert_says(&plan("set.name = 'a'", "--set name=b"), 0, "b with seed 0");
+    folder.write("in.jsonl", "a\n");
+    folder.write("stormglass.toml", "program = 'old'\ninput.in = 'in.jsonl'");
+    assert_says(&folder.run(&["run", "--program", "new"]), 64, "this file starts `new`");
+    folder.write("stormglass.toml", "job = 'shop/job.toml'\ninput.in = 'in.jsonl'");
+    assert_says(&folder.run(&["run", "--program", "new"]), 64, "the input has no record");
     folder.write("stormglass.toml", "job = '--allow-programs'\nprogram = 'true'");
     assert_says(&folder.run(&["run"]), 64, "`job` must name a job");
     folder.write("stormglass.toml", "scripts = ['example.sql']\nexpectd = {}");

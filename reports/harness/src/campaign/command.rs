@@ -127,10 +127,14 @@ impl Campaign<'_> {
         }
         // Repeat the last stored run, to notice a change of the code since then.
         for JobResults { job, last_row, .. } in all_results {
-            if let Some(last) = last_row
-                && !last.digest.is_empty()
-                && job.row(last.seed)? != *last
-            {
+            let Some(last) = last_row else { continue };
+            let again = job.row(last.seed)?;
+            // A run in real time has no digest, and its failure need not come again.
+            let has_changed = match last.digest.is_empty() {
+                true => again.verdict.is_failure() && !last.verdict.is_failure(),
+                false => again != *last,
+            };
+            if has_changed {
                 return Err(folder::changed_result::<CampaignManifest>(last));
             }
         }

@@ -72,11 +72,16 @@ impl Reproducer<'_> {
     ) -> Result<(), CommandError> {
         let (name, seed) = (job.name(), failure.group.seed);
         let file = case_file::name(name, seed, self.bugs);
-        let mut of_shards = self.shards.iter().map(|shard| shard.join(&file));
-        if let Some(path) = of_shards.find(|path| path.exists()) {
+        let run = job.rerun(seed);
+        let of_shards = self.shards.iter().map(|shard| shard.join(&file));
+        let mut cases = of_shards.flat_map(|path| [case_file::shrunk_path(&path), path]);
+        if let Some(path) = cases.find(|path| path.exists()) {
             failure.replay = shell::replay(&path);
+            if run.is_err() {
+                note!("{name}: seed {seed} cannot run again, so its case is {}", path.display());
+            }
         }
-        let run = job.rerun(seed)?;
+        let run = run?;
         let header = run.header();
         if header.digest != failure.group.digest || header.invariant.is_none() {
             return Err(

@@ -72,7 +72,16 @@ impl CampaignManifest {
 
 fn contrast(subject: &str, ours: &[String], others: &[String]) -> Option<String> {
     let text = |list: &[String]| if list.is_empty() { "none".to_string() } else { list.join(", ") };
-    (ours != others).then(|| format!("{subject} are {}, not {}", text(ours), text(others)))
+    let only_in = |list: &[String], other: &[String]| {
+        Vec::from_iter(list.iter().filter(|item| !other.contains(item)).cloned())
+    };
+    match (only_in(ours, others), only_in(others, ours)) {
+        _ if ours == others => None,
+        (one, other) if one.is_empty() || other.is_empty() || one.len() == ours.len() => {
+            Some(format!("{subject} are {}, not {}", text(ours), text(others)))
+        }
+        (one, other) => Some(format!("{subject} have {}, not {}", text(&one), text(&other))),
+    }
 }
 
 impl Manifest for CampaignManifest {

@@ -133,7 +133,7 @@ pub fn expand(
     let (named, others): (Vec<_>, Vec<_>) =
         options.given.iter().cloned().partition(|given| JOB_IDS.contains(&given.id()));
     let mut names = Vec::from_iter(named.iter().flat_map(|given| given.values.clone()));
-    let may_imply = IMPLYING.contains(&options.command.as_str()) && !options.is_given("program");
+    let may_imply = IMPLYING.contains(&options.command.as_str());
     let is_implied = names.is_empty() && may_imply;
     let mut root = root.clone();
     root.build();
@@ -142,6 +142,11 @@ pub fn expand(
     let mut found = None;
     for path in Vec::from_iter(paths) {
         let file = ProjectFile::read(path, &root, own_keys)?;
+        // `--program` overrides that key. A file without it describes another job.
+        let has_program = file.options.iter().any(|(key, _)| key == "program");
+        if is_implied && options.is_given("program") && !has_program {
+            continue;
+        }
         let (added, paths) = file.arguments(command, &options)?;
         if names.len() > 1 && !added.is_empty() {
             let source = file.path.display();

@@ -137,6 +137,21 @@ fn a_kafka_command_has_all_commands() {
 }
 
 #[test]
+#[ignore = "slow: minutes"]
+fn a_campaign_in_real_time_is_not_resumed_once_the_program_fails() {
+    let Some(project) = Project::new("kafka-resume", 6) else { return };
+    let campaign = format!(
+        "campaign --program 'sh app.sh' --input in=in.jsonl {EXACTLY_ONCE} --instances 1 \
+         --quiet-time 2s --fault '{}' --seeds 1 --resume runs",
+        CRASH_ON_PRODUCE[0]
+    );
+    project.folder.write("app.sh", "exec python3 copier.py");
+    assert_says(&project.stormglass(&campaign), 0, "holds");
+    project.folder.write("app.sh", "exec python3 copier.py plain");
+    assert_says(&project.stormglass(&campaign), 64, "has another result now");
+}
+
+#[test]
 fn mistakes_in_the_options_are_refused() {
     let folder = Folder::new("kafka-options");
     folder.write("in.jsonl", "a\n");
