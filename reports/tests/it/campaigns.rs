@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use crate::program::{Folder, ProgramOutput};
 
+mod run_folders;
+mod signals;
+
 /// Campaign of a small job with worker crashes.
 const SMALL: [&str; 5] = [
     "campaign",

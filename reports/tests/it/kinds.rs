@@ -6,7 +6,7 @@ use std::path::Path;
 
 use self::table::Row;
 use crate::program::{Folder, PROGRAM};
-use crate::programs::{self, COUNT, RELIABLE, assert_says};
+use crate::programs::{self, COUNT, PASS, RELIABLE, assert_says};
 
 pub(crate) mod table;
 
@@ -63,7 +63,9 @@ fn a_flux_file_has_all_commands() {
         ..row("flux", &path, &job, &file)
     };
     row.check_commands();
-    row.check_studies("job.yaml");
+    // A bolt that counts in its memory is wrong after each crash.
+    let right = programs::job("kinds-studies", RELIABLE, PASS).unwrap();
+    Row { folder: Path::new(&right.path("")), ..row }.check_studies("job.yaml");
 }
 
 #[test]

@@ -9,15 +9,12 @@ mod flink;
 mod help;
 mod kinds;
 mod pages;
-mod panics;
 mod program;
 mod programs;
 mod readme;
 mod replay;
 mod rows;
-mod run_folders;
 mod shrinking;
-mod signals;
 #[path = "../../../engine/tests/it/stored.rs"]
 mod stored;
 mod studies;

@@ -25,7 +25,7 @@ pub(crate) fn has_python(modules: &str) -> bool {
 
 pub(crate) const RELIABLE: [&str; 2] =
     ["n > 300 or emit(n % 3, n, id=n)", "emit(number % 3, number, id=number)"];
-const PASS: &str = "emit(*values); ack()";
+pub(crate) const PASS: &str = "emit(*values); ack()";
 pub(crate) const COUNT: &str =
     "k = values[0]; memory[k] = memory.get(k, 0) + 1; emit(k, memory[k]); ack()";
 /// A crash of the worker that has only `work`.

@@ -8,6 +8,7 @@ mod fates;
 #[cfg(feature = "kafka")]
 mod kafka_programs;
 mod mistakes;
+mod panics;
 mod progress;
 mod results;
 #[cfg(feature = "kafka")]

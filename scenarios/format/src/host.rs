@@ -9,32 +9,13 @@ use stormglass_sql_plan::Script;
 use stormglass_topologies::Registry;
 
 use crate::problem::Diagnostic;
+pub use crate::scenario::Hosting;
 use crate::scenario::{InputSource, Scenario, SourceText};
 
 /// The table whose keys the host of a [`Hosting::Job`] or [`Hosting::Script`] declares and reads.
 pub const JOB_TABLE: &str = "topology.jar";
 /// The key of `topology.parallelism` that stands for all hosted chains that can be rescaled.
 pub const ALL_CHAINS: &str = "*";
-
-/// The part of a job that a host executes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Hosting {
-    /// The job is Rust code, or SQL on the built-in engine.
-    None,
-    /// Some spouts, bolts or SQL functions are subprocesses.
-    Subprocesses,
-    /// Another engine plans and executes the SQL script.
-    Script,
-    /// The user's compiled code defines and executes all operators.
-    Job,
-}
-
-impl Hosting {
-    /// Whether the host executes all operators, so that none is built in.
-    pub fn is_complete(self) -> bool {
-        matches!(self, Hosting::Script | Hosting::Job)
-    }
-}
 
 /// The part of `stormglass_scenarios::run::host::Host` that turns scenario keys into a topology.
 ///

@@ -60,7 +60,6 @@ use stormglass_sim::settings::{
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Names, Rate, Share};
 
-use crate::host::Hosting;
 use crate::problem::Diagnostic;
 
 mod alternative;
@@ -99,7 +98,6 @@ pub use fault::action::{
 };
 pub use fault::chaos::{ChaosSpec, Generator};
 pub use fault::event::{EventKind, EventSubject};
-pub use fault::line::fault_overrides;
 pub use fault::phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub(crate) use fault::target::unknown_name;
 pub use fault::target::{Actor, Role, Target};
@@ -112,7 +110,7 @@ pub use input::pace::{BusyTime, Pace, PaceSource, RecordedPace};
 pub use input::topic::TopicPlace;
 pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
 pub use operation::{HandOver, JobIdentity, Operation, OperationSpec, StartFrom, StopMode};
-pub use overrides::{Alternative, Override};
+pub use overrides::{Alternative, Override, fault_overrides};
 pub use recovery::RecoveryMechanism;
 pub use script::{
     MAX_SCRIPT_INTERVAL, ScenarioScript, TableOrigin, default_faults, flink_version, folder_of,
@@ -124,12 +122,11 @@ pub use stormglass_cluster::cluster::state::{KeyedStateSettings, StateBackend};
 pub use stormglass_cluster::cluster::{Alignment, Guarantee};
 pub use submission::SubmissionSpec;
 pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
-pub use topology::ScriptEngine;
 pub use topology::component::{
     ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, StormGrouping,
 };
 pub use topology::vertex::{Exchange, Vertex};
-pub use topology::{TopologyChoice, TopologySettings};
+pub use topology::{Hosting, ScriptEngine, TopologyChoice, TopologySettings};
 
 /// A Stormglass scenario: what is run, on what, and what is done to it.
 #[settings]

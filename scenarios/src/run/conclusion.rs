@@ -104,7 +104,12 @@ pub(super) fn outcome(
     if let Some(topic) = &setup.topic {
         outcome.children.add_run(&topic.children);
     }
-    let mut ended = EndedRun { cluster, late_rows: Vec::new() };
+    let mut ended = EndedRun {
+        setup: &cluster.setup,
+        checkers: &cluster.world.watcher().checkers,
+        read_rows: &|| cluster.rows(),
+        late_rows: Vec::new(),
+    };
     if let Some(host) = &cluster.world.watcher().host {
         host.check(&mut ended, &mut outcome);
     }

@@ -11,9 +11,9 @@ use stormglass_format::host::JobLoader;
 use stormglass_sim::watch::Stamp;
 use stormglass_topologies::Registry;
 
-use super::cluster::SimulatedCluster;
 use super::savepoint::{Savepoint, start_effects};
 use super::setup::Setup;
+use crate::checkers::Checkers;
 use crate::outcome::fates::Fate;
 use crate::outcome::journal::Journal;
 use crate::outcome::rows::SinkRows;
@@ -112,27 +112,29 @@ pub struct HostedOperators {
 
 /// A run at its end, as its host sees it.
 pub struct EndedRun<'a> {
-    pub(super) cluster: &'a SimulatedCluster,
+    pub(super) setup: &'a Setup,
+    pub(super) checkers: &'a Checkers,
+    pub(super) read_rows: &'a dyn Fn() -> Vec<SinkRows>,
     /// The late rows that hosted operators have dropped. The host adds them.
     pub late_rows: Vec<Fate>,
 }
 
 impl<'a> EndedRun<'a> {
     pub fn setup(&self) -> &'a Setup {
-        &self.cluster.setup
+        self.setup
     }
 
     /// Whether the job has processed all its input.
     pub fn is_complete(&self) -> bool {
-        self.cluster.world.watcher().checkers.is_complete()
+        self.checkers.is_complete()
     }
 
     pub fn rows(&self) -> Vec<SinkRows> {
-        self.cluster.rows()
+        (self.read_rows)()
     }
 
     pub fn upstream(&self, sink: &'a Component) -> Vec<&'a Component> {
-        self.cluster.world.watcher().checkers.dataflow.upstream(sink).collect()
+        self.checkers.dataflow.upstream(sink).collect()
     }
 
     /// Adds the effects that follow from the ways in which an upgrade has stopped and started.

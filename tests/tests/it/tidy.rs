@@ -221,7 +221,7 @@ fn f() { m::b::f() }",
     Rule {
         name: "tiers",
         why: "the profiles in .config/nextest.toml select the tests of a few seconds by name",
-        check: medium_tests,
+        check: tier_names,
         counterexamples: &[
             &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow: a few seconds\"]\nfn a() {}"))],
             &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow: minutes\"]\nfn medium_a() {}"))],
@@ -663,7 +663,7 @@ fn ignored_tests(tree: &[Source]) -> Vec<String> {
 }
 
 /// Checks that exactly the slow tests of a few seconds have a name that starts with `medium_`.
-fn medium_tests(tree: &[Source]) -> Vec<String> {
+fn tier_names(tree: &[Source]) -> Vec<String> {
     let attribute = concat!("#[ig", "nore = \"slow: a few seconds\"]");
     let mut complaints = Vec::new();
     for source in tree.iter().filter(|source| source.is_rust()) {

@@ -130,8 +130,12 @@ pub fn expand(
     root: &Command,
     own_keys: &[&str],
 ) -> Result<Options, CommandError> {
-    let (named, others): (Vec<_>, Vec<_>) =
-        options.given.iter().cloned().partition(|given| JOB_IDS.contains(&given.id()));
+    let is_comparing = COMPARING.contains(&options.command.as_str());
+    let names_job = |given: &GivenOption| match is_comparing {
+        true => given.definition.is_positional() && !given.definition.is_last_set(),
+        false => JOB_IDS.contains(&given.id()),
+    };
+    let (named, others): (Vec<_>, Vec<_>) = options.given.iter().cloned().partition(names_job);
     let mut names = Vec::from_iter(named.iter().flat_map(|given| given.values.clone()));
     let may_imply = IMPLYING.contains(&options.command.as_str());
     let is_implied = names.is_empty() && may_imply;
@@ -156,9 +160,7 @@ pub fn expand(
         }
         found = Some((file, added, paths)).filter(|_| names.len() <= 1);
     }
-    let Some((file, mut added, file_paths)) =
-        found.filter(|_| !COMPARING.contains(&command.get_name()))
-    else {
+    let Some((file, mut added, file_paths)) = found.filter(|_| !is_comparing) else {
         if may_imply && !others.iter().any(|given| describes_job(&given.definition)) {
             note_unused_file(&names, &root, own_keys);
         }

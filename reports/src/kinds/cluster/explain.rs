@@ -45,7 +45,7 @@ const DEFAULT_FORKS: u64 = 8;
 const DEFAULT_POINTS: u64 = 8;
 
 #[derive(Clone, Debug, clap::Args)]
-pub(in crate::kinds) struct ExplainArgs {
+pub(crate) struct ExplainArgs {
     /// The path of the job or the case, for errors.
     #[arg(skip)]
     pub(super) scenario: String,

@@ -33,13 +33,14 @@ fn medium_a_lost_tuple_without_an_anchor_names_its_bolt() {
 #[ignore = "slow: minutes"]
 fn a_storm_jar_has_all_commands() {
     let Some(project) = project("kinds-storm") else { return };
-    let storm = format!("{}/storm", project.clients);
+    let [storm, libraries] = ["storm", "3.9.1"].map(|name| format!("{}/{name}", project.clients));
     let job = format!(
-        "app.jar --storm '{storm}' --class Words --tuples 40 --quiet-time 8s -- unanchored"
+        "app.jar --storm '{storm}' --class-path '{libraries}' --class Words --tuples 40 \
+         --quiet-time 8s -- unanchored"
     );
     let keys = format!(
         "job = 'app.jar'\nstorm = '{storm}'\nclass = 'Words'\ntuples = 40\nquiet-time = '8s'\n\
-         arguments = ['unanchored']"
+         class-path = ['{libraries}']\narguments = ['unanchored']"
     );
     let table = "at = '1s'\ncrash-machine = { who = 'instance-1', down = '15s' }";
     project.check_row("storm-jar", &job, &keys, ["crash-machine instance-1 at 1s down 15s", table]);

@@ -4,6 +4,7 @@
 //! `topology.components`. The core declares those two: it plans the functions and wires the graph.
 //!
 //! * `components` starts them as subprocesses, and [`flux`] reads Storm's own files.
+//! * `settings` declares its keys.
 //! * `check` compares a run with the same job without faults.
 
 use std::any::Any;

@@ -1,7 +1,7 @@
 //! All that varies between the runs of a job. Faults are written as for every kind of job.
 //!
 //! Their times count from the start of the input. A fault `on` a point strikes when the broker has
-//! handled that request and has not answered it: `break-connections any on produce` loses an answer.
+//! handled that request but not answered it: `break-connections any on produce` loses an answer.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stormglass_kafka_wire::events::BrokerEvent;

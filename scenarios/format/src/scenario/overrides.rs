@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
-use stormglass_sim::settings::{TreeEntry, TreeKey, TreeNode};
+use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
 use stormglass_sql_plan::may_have_secret;
 use toml::de::DeTable;
 
@@ -175,4 +175,11 @@ pub struct Alternative {
     pub settings: Vec<Override>,
     /// Overrides as a table of keys.
     pub(crate) overrides: TreeNode,
+}
+
+/// Returns the overrides that replace all faults of a job, written and random, with these lines
+/// and tables. They are checked when the overrides are applied.
+pub fn fault_overrides(faults: Vec<TreeNode>) -> [Override; 2] {
+    let no_chaos = Override::new("chaos", SettingsTree::List(Vec::new()));
+    [Override::new("fault", SettingsTree::List(faults)), no_chaos]
 }

@@ -118,6 +118,26 @@ pub enum ScriptEngine {
     Flink,
 }
 
+/// The part of a job that a host executes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Hosting {
+    /// The job is Rust code, or SQL on the built-in engine.
+    None,
+    /// Some spouts, bolts or SQL functions are subprocesses.
+    Subprocesses,
+    /// Another engine plans and executes the SQL script.
+    Script,
+    /// The user's compiled code defines and executes all operators.
+    Job,
+}
+
+impl Hosting {
+    /// Whether the host executes all operators, so that none is built in.
+    pub fn is_complete(self) -> bool {
+        matches!(self, Hosting::Script | Hosting::Job)
+    }
+}
+
 impl TopologyChoice {
     /// Whether the scenario makes a sink write rows under keys.
     pub fn writes_by_key(&self, sink: &str) -> bool {

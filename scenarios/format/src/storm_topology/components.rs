@@ -24,8 +24,8 @@ pub const TICKS: &str = "topology.tick.tuple.freq.secs";
 const MAX_CHILDREN: u64 = 200;
 
 /// Adds the spout or bolt with this name, which is a program, without its inputs.
-pub type AddProgram<'a> = dyn for<'b> Fn(&'b mut TopologyBuilder, &str) -> Result<&'b mut ComponentBuilder, InvalidValue>
-    + 'a;
+pub type AddProgram<'a> = dyn for<'b> Fn(&'b mut TopologyBuilder, &str) -> Added<'b> + 'a;
+type Added<'a> = Result<&'a mut ComponentBuilder, InvalidValue>;
 
 /// Holds the name of the topic, which it emits with each record.
 #[derive(Clone, Debug)]

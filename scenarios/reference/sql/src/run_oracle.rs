@@ -7,6 +7,7 @@
 //! for the audit of operators that are hosted.
 
 use std::any::Any;
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use stormglass_api::operators::changes::RowKind;
@@ -26,6 +27,7 @@ use stormglass_sql_plan::relation::Operator;
 
 use crate::meaning::Row;
 use crate::naive::SinkQuery;
+use crate::schedule::{Schedule, ScheduleResult};
 use crate::table_input::InputGaps;
 use stormglass_sql_plan::physical::stages::{Stage, label_kind};
 
@@ -50,9 +52,20 @@ pub struct JobOracle {
 
 #[derive(Clone, Debug)]
 pub struct HostedPlan {
-    pub engine: Arc<dyn on_flink::HostedEngine>,
+    pub engine: Arc<dyn HostedEngine>,
     /// The same job with our operators.
     pub own: Topology,
+}
+
+/// The engine of a host, with the script that it has planned. Errors are those of that engine.
+pub trait HostedEngine: Debug + Send + Sync {
+    fn version(&self) -> &str;
+
+    /// Whether the script has the same operators with times to live that no run reaches.
+    fn can_suspend_expiry(&self) -> Result<bool, String>;
+
+    /// Runs the script by a schedule, without expiry.
+    fn run(&self, job: &Job, schedule: &Schedule) -> Result<ScheduleResult, String>;
 }
 
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@
 
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode, nearest};
 
-/// Earlier names of actions, which are refused, and the current ones.
+/// Earlier names of actions, and the current ones. Only `reset` is still accepted, in a line.
 const RENAMED: [(&str, &str); 11] = [
     ("power-loss", "crash-machine"),
     ("partition", "isolate"),

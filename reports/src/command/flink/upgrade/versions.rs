@@ -33,7 +33,7 @@ impl ProjectVersion {
     /// `own` has the settings of the command itself.
     pub(crate) fn load(
         root: &Path,
-        name: &String,
+        name: &str,
         args: &ScriptArgs,
         mut own: Vec<Override>,
         registry: &Registry,

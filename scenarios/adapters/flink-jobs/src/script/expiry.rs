@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_rules::options::table::STATE_TTL;
-use stormglass_reference_sql::run_oracle::on_flink::HostedEngine;
+use stormglass_reference_sql::run_oracle::HostedEngine;
 use stormglass_reference_sql::schedule::{Schedule, ScheduleResult};
 use stormglass_sql_plan::job::Job;
 use stormglass_sql_plan::parse_duration;

@@ -3,7 +3,7 @@
 use stormglass_runner::fault::line::{find_action, to_table};
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode};
 
-use crate::scenario::{ActionKind, Override};
+use crate::scenario::ActionKind;
 
 /// The keys of a fault besides its action. A test compares them with the schema.
 pub(crate) const COMMON_PATHS: [&str; 16] = [
@@ -24,13 +24,6 @@ pub(crate) const COMMON_PATHS: [&str; 16] = [
     "on.while",
     "on.since",
 ];
-
-/// Returns the overrides that replace all faults of a job, written and random, with these lines
-/// and tables. They are checked when the overrides are applied.
-pub fn fault_overrides(faults: Vec<TreeNode>) -> [Override; 2] {
-    let no_chaos = Override::new("chaos", SettingsTree::List(Vec::new()));
-    [Override::new("fault", SettingsTree::List(faults)), no_chaos]
-}
 
 /// Replaces each line in the `fault` list of a scenario with its table. All keys and values of
 /// that table have the location of the line.

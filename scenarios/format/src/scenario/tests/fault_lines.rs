@@ -78,7 +78,8 @@ fn short_forms_stand_for_their_keys() {
     for (line, table) in [
         (
             "crash leader at 1s on cut nth 3 for 2s",
-            "on = { event = 'cut', nth = 3, since = '1s' }, crash = { who = 'leader', down = '2s' }",
+            "on = { event = 'cut', nth = 3, since = '1s' }, \
+             crash = { who = 'leader', down = '2s' }",
         ),
         ("reset worker at 1s", "at = '1s', break-connections = { who = 'worker', how = 'reset' }"),
         (
@@ -92,7 +93,8 @@ fn short_forms_stand_for_their_keys() {
         ),
         (
             "crash worker phase aligning on.after.event leads on.after.nth 2",
-            "crash.who = 'worker', on = { phase = 'aligning', after = { event = 'leads', nth = 2 } }",
+            "crash.who = 'worker', \
+             on = { phase = 'aligning', after = { event = 'leads', nth = 2 } }",
         ),
     ] {
         assert_eq!(read(&format!("'{line}'")), read(&format!("{{ {table} }}")), "{line}");

@@ -5,8 +5,6 @@
 //! they cover no defect.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
-
 use stormglass_api::component::Outcome;
 use stormglass_api::time::END;
 use stormglass_api::topology::ReadPartition;
@@ -16,7 +14,6 @@ use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_plan::job::Job;
 use stormglass_sql_plan::physical::facts::{PlannedJob, PlannedSink, StateContent};
 use stormglass_sql_plan::relation::clock_windows::ClockWindows;
 use stormglass_sql_plan::relation::determinism::unstable_columns;
@@ -39,17 +36,6 @@ pub struct PossibleRules {
     pub late_inputs: Option<Vec<LateInputs>>,
     /// Flink fires no timer in processing time after the end of its input.
     pub last_timers: Vec<WaitingKeys>,
-}
-
-/// The engine of a host, with the script that it has planned. Errors are those of that engine.
-pub trait HostedEngine: Debug + Send + Sync {
-    fn version(&self) -> &str;
-
-    /// Whether the script has the same operators with times to live that no run reaches.
-    fn can_suspend_expiry(&self) -> Result<bool, String>;
-
-    /// Runs the script by a schedule, without expiry.
-    fn run(&self, job: &Job, schedule: &Schedule) -> Result<ScheduleResult, String>;
 }
 
 pub fn column_types(sink: &PlannedSink) -> Vec<SqlType> {

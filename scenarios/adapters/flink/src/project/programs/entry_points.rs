@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use super::file::{ProgramFile, ProgramSql, TABLE_API, uses_flink};
 use super::interpreter::Interpreter;
 use super::sources::{self, Sources};
-use super::{ProgramFile, ProgramSql, TABLE_API, regex, uses_flink};
+use crate::project::regex;
 
 /// Returns the statements of each entry point that starts a job, or whose SQL cannot be read.
 pub(super) fn interpret(files: &[ProgramFile]) -> Vec<ProgramSql> {

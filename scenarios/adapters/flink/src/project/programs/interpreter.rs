@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use tree_sitter::Node;
 
-use super::ProgramSql;
+use super::file::{ProgramSql, TABLE_API};
 use super::sources::{Definition, Sources, children, field};
 use super::table_api::PassedStatement;
 use super::value::{Object, ObjectKind, SourceLine, Value};
+use crate::project::regex;
 
 /// Maximum number of nodes that are evaluated for one entry point, and of nested ones.
 const MAX_STEPS: usize = 200_000;
@@ -28,7 +29,7 @@ const REST_PARAMETERS: [&str; 3] =
 fn is_method_of_api(node: Node<'_>, source: &str) -> bool {
     let object = node.child(0).map_or(0, |object| object.byte_range().len());
     let method = source.get(object..).unwrap_or_default();
-    method.to_lowercase().contains("sql") && super::regex(super::TABLE_API).is_match(method)
+    method.to_lowercase().contains("sql") && regex(TABLE_API).is_match(method)
 }
 
 /// The state of a call.
@@ -338,7 +339,7 @@ impl<'a> Interpreter<'a> {
             | "match_statement" | "lambda" | "lambda_expression" => self.repeat(node, &parts)?,
             // A handler runs when the program has failed.
             "except_clause" | "catch_clause" => {
-                if super::regex(super::TABLE_API).is_match(source) {
+                if regex(TABLE_API).is_match(source) {
                     self.program.unfollowed_code += source;
                 }
                 return None;
@@ -433,7 +434,7 @@ impl<'a> Interpreter<'a> {
     fn for_each(&mut self, head: Node<'a>, body: Node<'a>) -> Option<Value<'a>> {
         let target = field(head, &["left", "name"])?;
         let collection = self.eval_field(head, &["right", "value"]);
-        let leaves_early = super::regex(LEAVES_LOOP).is_match(self.source(body));
+        let leaves_early = regex(LEAVES_LOOP).is_match(self.source(body));
         let Some(items) = self.items(&collection, head).filter(|_| !leaves_early) else {
             self.assign(target, self.unknown(target), false);
             return self.repeat(head, &[body]);

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tree_sitter::{Node, Parser, Tree};
 
-use super::ProgramFile;
+use super::file::ProgramFile;
 use super::value::SourceLine;
 
 impl ProgramFile {

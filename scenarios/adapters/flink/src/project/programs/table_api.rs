@@ -7,9 +7,10 @@ use stormglass_flink_rules::unsimulated::has_effect;
 use stormglass_format::problem::source_map::LINE_MARK;
 use tree_sitter::Node;
 
+use super::file::ProgramSql;
 use super::interpreter::{Call, Interpreter};
 use super::value::{ObjectKind, SourceLine, Value};
-use super::{ProgramSql, regex};
+use crate::project::regex;
 
 const TIME_ZONE: &str = "table.local-time-zone";
 /// The methods that set an option with their first argument, and the constants for its key.
