@@ -168,14 +168,14 @@ pub enum CliCommand {
     Manual(ManualArgs),
 }
 
+/// Returns the commands with the options of all kinds of job.
+pub(crate) fn with_all_options() -> Command {
+    kinds::all(&Registry::default(), &Rc::default()).add_options(Cli::command())
+}
+
 /// Returns the whole command line of a program with this name, to generate documents from it.
 pub fn definition(name: &str) -> Command {
-    let kinds = kinds::all(&Registry::default(), &Rc::default());
-    let root = kinds
-        .add_options(Cli::command())
-        .bin_name(name)
-        .display_name(name)
-        .disable_help_subcommand(true);
+    let root = with_all_options().bin_name(name).display_name(name).disable_help_subcommand(true);
     let mut root = HELP.apply(root, name).term_width(page::WIDTH);
     root.build();
     root

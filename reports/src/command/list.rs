@@ -1,7 +1,7 @@
 //! `list`, `schema` and `completions`: the names and keys that this program knows.
 
 use clap::builder::PossibleValuesParser;
-use clap::{Args, Command, CommandFactory};
+use clap::{Args, Command};
 use serde::Serialize;
 use stormglass_format::scenario::{ActionEntry, ActionKind};
 use stormglass_format::schema;
@@ -11,7 +11,7 @@ use stormglass_studies::planted_bugs::{ALL, Bug};
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_topologies::Registry;
 
-use crate::cli::Cli;
+use crate::cli;
 use crate::command::result::CommandResult;
 use crate::page::{Terminal, labelled};
 use crate::text::facts;
@@ -150,7 +150,7 @@ pub fn observation_schema() -> CommandResult {
 /// figures.
 pub fn completions(shell: clap_complete::Shell) -> CommandResult {
     let mut text = Vec::new();
-    let mut cli = with_possible_values(Cli::command());
+    let mut cli = with_possible_values(cli::with_all_options());
     clap_complete::generate(shell, &mut cli, shell::program_name(), &mut text);
     CommandResult::plain(String::from_utf8_lossy(&text).into_owned())
 }

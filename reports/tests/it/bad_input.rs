@@ -101,7 +101,7 @@ fn help_and_version_that_were_asked_for_are_no_mistake() {
         assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{arguments:?}");
         assert!(!output.out.is_empty());
     }
-    assert!(folder.run(&["completions", "bash"]).out.contains("stormglass"));
+    assert!(folder.run(&["completions", "bash"]).out.contains("--class-path"));
 }
 
 #[test]

@@ -85,6 +85,7 @@ fn an_option_of_another_kind_is_refused_by_the_name_of_this_one() {
         ("plot example.sql --instances 3", "`--instances` has no effect on a SQL script"),
         ("run --program true --bug x", "`--bug` has no effect on a Kafka application that a"),
         ("plot --program true", "`plot` does not support a Kafka application that a command"),
+        ("sweep --vary a=1 --program true", "`sweep` does not support a Kafka application"),
         ("run word-count --fault none --fault 'crash worker at 1s'", "`none` cannot be combined"),
         ("run", "no job is named"),
     ] {

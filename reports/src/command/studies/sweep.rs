@@ -48,7 +48,7 @@ const DEFAULT_SEEDS: u64 = 20;
 #[derive(Clone, Debug, Args)]
 pub struct SweepArgs {
     /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
-    #[arg(required_unless_present_any = ["figure", "figures"], conflicts_with = "figure")]
+    #[arg(conflicts_with = "figure")]
     pub scenario: Option<String>,
     /// A shipped figure, with its own scenario, grid and plot; `plot` draws it for your job
     #[arg(long, value_name = "NAME", conflicts_with = "measure", help_heading = "Grid")]
@@ -197,6 +197,8 @@ fn parse_request(
         grid = preset.grid(&args.vary)?;
         preset_settings.extend(preset.set.iter().map(Override::from));
         (job, seeds, drawing) = (preset.scenario, preset.seeds, preset.draw);
+    } else if job.is_empty() {
+        return Err(Diagnostic::new("sweep", "no job is named").help("name one, or give --figure"));
     }
     let settings = [&preset_settings[..], &args.settings].concat();
     let (scenario, files) = files::load_job(&job, &settings, registry)?;

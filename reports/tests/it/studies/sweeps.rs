@@ -79,7 +79,7 @@ fn medium_what_makes_no_sense_is_refused() {
             "this folder has another sweep",
         ),
         (vec!["sweep", "interval"], "a sweep needs a --vary"),
-        (vec!["sweep"], "required arguments were not provided"),
+        (vec!["sweep"], "no job is named"),
         (vec!["sweep", "--figure", "recovery-by-intervall"], "did you mean `recovery-by-interval`"),
         (vec!["sweep", "interval", "--vary", "checkpoint.interval=1s..9s"], "write 1s..9s:log12"),
         (

@@ -35,12 +35,12 @@ fn a_storm_jar_has_all_commands() {
     let Some(project) = project("kinds-storm") else { return };
     let [storm, libraries] = ["storm", "3.9.1"].map(|name| format!("{}/{name}", project.clients));
     let job = format!(
-        "app.jar --storm '{storm}' --class-path '{libraries}' --class Words --tuples 40 \
-         --quiet-time 8s -- unanchored"
+        "app.jar --storm '{storm}' --class-path '{libraries}' --class FromKafka \
+         --input in=in.jsonl --quiet-time 8s -- unanchored"
     );
     let keys = format!(
-        "job = 'app.jar'\nstorm = '{storm}'\nclass = 'Words'\ntuples = 40\nquiet-time = '8s'\n\
-         class-path = ['{libraries}']\narguments = ['unanchored']"
+        "job = 'app.jar'\nstorm = '{storm}'\nclass = 'FromKafka'\nquiet-time = '8s'\n\
+         class-path = ['{libraries}']\ninput.in = 'in.jsonl'\narguments = ['unanchored']"
     );
     let table = "at = '1s'\ncrash-machine = { who = 'instance-1', down = '15s' }";
     project.check_row("storm-jar", &job, &keys, ["crash-machine instance-1 at 1s down 15s", table]);
