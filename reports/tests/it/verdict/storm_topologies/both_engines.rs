@@ -58,7 +58,8 @@ fn prepare_storm(project: &Project, way: &str) -> Testbed {
     let mut jars = BTreeSet::from_iter(jars.map(|jar| jar.unwrap().path()));
     jars.insert(project.folder.path("app.jar").into());
     let job = json!({
-        "name": way, "instances": 2, "partitions": 1, "storm": { "tuples": 200 },
+        "name": way, "instances": 2, "partitions": 1,
+        "platform": { "storm": { "tuples": 200 } },
         "variables": {}, "shapes": {}, "ignored": [],
         "inputs": [{ "topic": "in", "file": "in", "lines": records() }],
         "executable": { "jar": {
