@@ -90,8 +90,8 @@ impl Host for FlinkHost {
             let job = script::expiry::load_lasting(loaded, None);
             host.replace_job(&job.expect("`can_suspend_expiry` has loaded it"));
         }
-        if let Some(savepoint) = &setup.savepoint {
-            host.inherit(session_of(savepoint).unwrap_or(&Session::default()));
+        if let Some(session) = setup.savepoint.as_ref().and_then(|saved| session_of(saved)) {
+            host.inherit(session);
         }
         Box::new(FlinkRun(host))
     }
