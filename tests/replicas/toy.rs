@@ -57,7 +57,7 @@ impl JobKind for ToyKind {
 }
 
 struct ToyJob {
-    /// They replace the crashes that a seed draws.
+    /// Written crashes, which replace those that a seed draws.
     crashes: Option<Vec<u64>>,
     words: Vec<String>,
 }

@@ -94,7 +94,7 @@ pub fn is_case(path: &Path) -> bool {
 /// A case file whose header has been read.
 #[derive(Debug)]
 pub struct CaseFile {
-    /// Its path, for errors.
+    /// The path of the file, for errors.
     pub source: String,
     pub text: String,
     pub header: CaseHeader,

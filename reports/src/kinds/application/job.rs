@@ -62,7 +62,7 @@ pub(super) fn read_case(kind: Kind, file: &CaseFile, given: &Options) -> Result<
 
 struct ApplicationJob {
     application: Arc<Application>,
-    /// They replace the faults that a seed draws.
+    /// Written faults, which replace those that a seed draws.
     faults: Option<Vec<ProtocolFault>>,
     /// The arguments that describe the job.
     words: Vec<String>,

@@ -36,7 +36,7 @@ use crate::text::json::OutcomeJson;
 /// Maximum number of rows that the difference of two snapshots shows for a sink.
 const MAX_SHOWN_ROWS: usize = 20;
 
-/// What the jobs, cases and runs of one command share.
+/// The state that the jobs, cases and runs of one command share.
 pub(super) struct Context {
     pub(super) kind: Kind,
     pub(super) registry: Registry,
@@ -46,7 +46,7 @@ pub(super) struct Context {
 pub(super) struct ClusterRun {
     context: Arc<Context>,
     files: Files,
-    /// It has the settings that the seed drew.
+    /// The scenario, with the settings that the seed drew.
     scenario: Arc<Scenario>,
     topology: Arc<Topology>,
     pub(super) outcome: RunOutcome,

@@ -41,7 +41,7 @@ const RESULT_FIELDS: &str =
 pub(crate) struct Row<'a> {
     pub(crate) kind: &'a str,
     pub(crate) program: &'a str,
-    /// It has the files of the job.
+    /// The folder with the files of the job.
     pub(crate) folder: &'a Path,
     pub(crate) variables: &'a [(&'a str, &'a str)],
     /// The arguments that describe the job, for a shell.

@@ -69,7 +69,7 @@ type FunctionFiles<'a> = dyn Fn(&str) -> Option<Box<dyn JsonFunctions>> + 'a;
 struct Document {
     /// False if the scenario was built in Rust. All other fields are then empty.
     is_written: bool,
-    /// What the host has prepared for one run.
+    /// The state that the host has prepared for one run.
     host_state: Option<Arc<dyn Any + Send + Sync + RefUnwindSafe>>,
     file: Arc<ParsedFile>,
     /// Overrides of the seed's alternatives.
